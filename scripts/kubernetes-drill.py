@@ -1,8 +1,9 @@
 #!/usr/bin/env -S python3 -B
-"""Rehearses a backup and a restore in the Kubernetes cluster that kubectl points to. Needs kubectl, helm and openssl.
+"""Rehearses operations in the Kubernetes cluster that kubectl points to. Needs kubectl, helm and openssl.
 
-It installs a chart with TLS and users in a new namespace, sends spans, waits for a scheduled backup, and deletes the namespace. It then
-restores into another new namespace, and checks that every span acknowledged before the backup is there exactly once.
+It installs a chart with TLS and users in a new namespace, and sends spans. It can then upgrade from an earlier chart. In a cluster, it rolls
+back a scale-down and deletes all storage pods at once. Finally it waits for a scheduled backup, deletes the volumes, restores in the same
+place and takes over. After each step, every acknowledged span must be there exactly once.
 
 Credentials for the backup location come from the environment, under the names in docs/data/object-stores.md.
 """
@@ -23,7 +24,7 @@ import time
 import urllib.error
 import urllib.parse
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any, NoReturn
 
@@ -60,6 +61,7 @@ def arguments() -> argparse.Namespace:
     add("--region", default="", help="the region of an S3 bucket")
     add("--chart", choices=COMPONENTS, default="vt-cluster")
     add("--values", action="append", default=[], metavar="FILE", help="more values, such as the image registry or storage class")
+    add("--upgrade-from", type=pathlib.Path, metavar="CHART", help="install this earlier chart first, with its own image")
     add("--spans", type=int, default=100_000, help="the number of spans to send before the backup")
     add("--timeout", type=int, default=900, metavar="SECONDS", help="the time limit of each step")
     add("--helm", default="helm", help="the Helm binary")
@@ -141,6 +143,7 @@ class Installation:
         self.kubectl = ["kubectl", f"--context={context}", f"--namespace={namespace}"]
         self.helm = [options.helm, f"--kube-context={context}", f"--namespace={namespace}"]
         self.timeout = f"--timeout={options.timeout}s"
+        self.values: Json = {}
 
     def create_secret(self, name: str, data: dict[str, str]) -> str:
         secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": data}
@@ -161,28 +164,54 @@ class Installation:
         run(*request, "-subj", "/CN=drill", "-keyout", key, "-out", certificate, *signing)
         return self.create_secret("drill-tls", {path.name: path.read_text() for path in (ca, key, certificate)})
 
-    def chart_arguments(self, values: Json) -> list[object]:
-        file = self.folder / "values.json"
-        file.write_text(json.dumps({"fullnameOverride": RELEASE, **values}))
-        return [RELEASE, CHARTS / self.options.chart, *(f"--values={path}" for path in [*self.options.values, file])]
+    def chart_arguments(self, changes: Json, chart: pathlib.Path | None = None) -> list[object]:
+        files = list(self.options.values)
+        for name, values in [("values", {"fullnameOverride": RELEASE, "nameOverride": "", **self.values}), ("changes", changes)]:
+            files.append(self.folder / f"{name}.json")
+            files[-1].write_text(json.dumps(values))
+        return [RELEASE, chart or CHARTS / self.options.chart, *(f"--values={path}" for path in files)]
 
-    def install(self, backup: Json) -> None:
+    def install(self, url: str) -> None:
         # --values may name the locations of a real installation. The drill must not write to them, or expire their backups.
-        backup = {"url": "", "endpoint": self.options.endpoint, "region": self.options.region, **backup}
+        backup: Json = {"url": url, "endpoint": self.options.endpoint, "region": self.options.region, "schedule": ""}
+        backup |= {"keepLast": 0, "keepWithin": "", "restoreFrom": ""}
         names = CREDENTIALS[self.options.url.partition("://")[0]]
         if credentials := {name: os.environ[name] for name in names if name in os.environ}:
             backup["secretName"] = self.create_secret("drill-backup", credentials)
         digest = hashlib.sha256(self.token.encode()).hexdigest()
         user = {"name": "drill", "token_sha256": digest, "rights": ["admin", "insert", "select"], "tenants": ["*"]}
         auth = {"users": [user], "operatorSecretName": self.create_secret("drill-operator", {"token": self.token})}
-        values = {
+        self.values = {
             "tls": {"secretName": self.create_certificate()},
             "auth": auth,
             "backup": backup,
             "bucket": {"url": "", "adopt": ""},
         }
-        run(*self.helm, "install", *self.chart_arguments(values), "--wait", self.timeout)
-        run(*self.helm, "test", RELEASE, "--logs", self.timeout)
+        self.apply({}, self.options.upgrade_from)
+
+    def apply(self, changes: Json, chart: pathlib.Path | None = None) -> None:
+        run(*self.helm, "upgrade", "--install", *self.chart_arguments(changes, chart), "--wait", self.timeout)
+        run(*self.kubectl, "rollout", "status", f"statefulset/{RELEASE}-{self.components.storage}", self.timeout)
+
+    def wait_until(self, description: str, condition: Callable[[], bool]) -> None:
+        deadline = time.monotonic() + self.options.timeout
+        while not condition():
+            if time.monotonic() > deadline:
+                die(f"timed out waiting until {description}")
+            time.sleep(2)
+
+    def member_states(self) -> list[str]:
+        return [member["state"] for member in json.loads(self.vtctl("members", "--json"))["members"]]
+
+    def check_spans(self, acknowledged: list[str]) -> None:
+        with self.client(self.components.select) as select:
+            found = collections.Counter(select.span_ids("before"))
+        expected = collections.Counter(acknowledged)
+        if found != expected:
+            die(
+                f"of {len(acknowledged)} spans, {(expected - found).total()} are missing and {(found - expected).total()} are extra"
+            )
+        report(f"All {len(acknowledged)} spans are there")
 
     def delete_namespace(self) -> None:
         run(*self.kubectl, "delete", "namespace", self.namespace, "--wait=false")
@@ -191,7 +220,7 @@ class Installation:
             if time.monotonic() > deadline:
                 die(f"the namespace {self.namespace} is still terminating")
             time.sleep(5)
-            # While pods stop, Kubernetes checks again only after half their grace period, which is hours, or when the namespace changes.
+            # While pods stop, Kubernetes checks again only after half their grace period, or when the namespace changes.
             annotate = [*self.kubectl, "annotate", "namespace", self.namespace, f"recheck={time.time()}", "--overwrite"]
             # This fails if the namespace is gone by now.
             subprocess.run(annotate, capture_output=True, check=False)
@@ -237,31 +266,74 @@ def installation(options: argparse.Namespace, context: str, namespace: str) -> I
         created.delete_namespace()
 
 
-def load_and_back_up(source: Installation) -> list[str]:
-    """Returns the ids of the spans that were acknowledged before a successful scheduled backup began."""
-    options = source.options
-    with source.client(source.components.insert) as insert:
-        acknowledged: list[str] = []
-        while remaining := options.spans - len(acknowledged):
+def load(release: Installation) -> list[str]:
+    """Returns the ids of the acknowledged spans."""
+    acknowledged: list[str] = []
+    with release.client(release.components.insert) as insert:
+        while remaining := release.options.spans - len(acknowledged):
             acknowledged += insert.send_spans("before", min(BATCH_SPANS, remaining))
-        report(f"{len(acknowledged)} spans are acknowledged. Waiting for the next scheduled backup, under load")
-        earlier = source.backup_jobs()
-        deadline = time.monotonic() + options.timeout
-        while not any(status.get("succeeded") for name, status in source.backup_jobs().items() if name not in earlier):
-            if time.monotonic() > deadline:
-                die(f"no backup has succeeded. See kubectl -n {source.namespace} describe pods")
-            insert.send_spans("during", BATCH_SPANS)
-            time.sleep(1)
-    print(source.vtctl("backup", "list") + source.vtctl("backup", "verify"), flush=True)
     return acknowledged
 
 
-def check_spans(acknowledged: list[str], restored: list[str]) -> None:
-    expected = collections.Counter(acknowledged)
-    found = collections.Counter(restored)
-    if found != expected:
-        die(f"of {len(acknowledged)} spans, {(expected - found).total()} are missing and {(found - expected).total()} are extra")
-    report(f"{len(restored)} of {len(acknowledged)} spans were restored")
+def roll_back_scale_down(release: Installation, drain_ends: bool) -> None:
+    """Helm gives up on a drain. It is rolled back while that runs, or after the node has left."""
+    count = len(release.member_states())
+    release.vtctl("transfers", "pause")
+    smaller = release.chart_arguments({"vtstorage": {"replicaCount": count - 1}})
+    upgrade = subprocess.run([*release.helm, "upgrade", *map(str, smaller), "--timeout=10s"], capture_output=True, text=True)
+    if "pre-upgrade hooks failed" not in upgrade.stderr:
+        die(f"the scale-down did not time out in its drain: {upgrade.stderr}")
+    release.wait_until("a node is being drained", lambda: "draining" in release.member_states())
+    if drain_ends:
+        release.vtctl("transfers", "resume")
+        release.wait_until("the node has left", lambda: len(release.member_states()) < count)
+    run(*release.helm, "rollback", RELEASE, "--wait", release.timeout)
+    release.vtctl("transfers", "resume")
+    release.vtctl("get", f"/cluster/in_sync?wait={release.options.timeout}s")
+    if release.member_states() != ["active"] * count:
+        die(f"after the rollback, the members are {release.member_states()}")
+
+
+def delete_all_storage_pods(release: Installation) -> None:
+    selector = "--selector=app.kubernetes.io/component=vtstorage"
+
+    def list_pods() -> list[Json]:
+        return json.loads(run(*release.kubectl, "get", "pods", selector, "--output=json"))["items"]
+
+    def are_replaced() -> bool:
+        running = [
+            pod for pod in list_pods() if any("running" in item["state"] for item in pod["status"].get("containerStatuses", []))
+        ]
+        if len(running) < len(old) - 1:
+            die("several storage pods have stopped at the same time")
+        return len({pod["metadata"]["uid"] for pod in running} - old) == len(old)
+
+    old = {pod["metadata"]["uid"] for pod in list_pods()}
+    run(*release.kubectl, "delete", "pods", selector, "--wait=false")
+    release.wait_until("all storage pods are replaced", are_replaced)
+    run(*release.kubectl, "wait", "pods", selector, "--for=condition=Ready", release.timeout)
+
+
+def back_up_under_load(release: Installation) -> None:
+    release.apply({"backup": {"schedule": "* * * * *"}})
+    with release.client(release.components.insert) as insert:
+
+        def is_backed_up() -> bool:
+            insert.send_spans("during", BATCH_SPANS)
+            return any(status.get("succeeded") for status in release.backup_jobs().values())
+
+        release.wait_until("a scheduled backup has succeeded", is_backed_up)
+    release.apply({})
+    print(release.vtctl("backup", "list") + release.vtctl("backup", "verify"), flush=True)
+
+
+def restore_in_place(release: Installation, url: str) -> None:
+    """The three steps in docs/operate/kubernetes.md, and the first backup after them."""
+    selector = f"--selector=app.kubernetes.io/instance={RELEASE},app.kubernetes.io/name={release.options.chart}"
+    run(*release.kubectl, "delete", "statefulset,deployment,pvc", selector, "--cascade=foreground", release.timeout)
+    release.apply({"backup": {"restoreFrom": f"{url}/latest"}})
+    print(release.vtctl("take-over", "--yes") + release.vtctl("backup", "create"), flush=True)
+    run(*release.helm, "test", RELEASE, "--logs", release.timeout)
 
 
 def main() -> None:
@@ -269,18 +341,29 @@ def main() -> None:
     context = run("kubectl", "config", "current-context").strip()
     name = f"vt-drill-{secrets.token_hex(4)}"
     url = f"{options.url.rstrip('/')}/{name}"
-    print(f"The drill creates and deletes two namespaces {name}-* in the context {context}, and writes backups to {url}.")
+    print(f"The drill creates and deletes the namespace {name} in the context {context}, and writes backups to {url}.")
     if not options.yes:
         die("nothing was changed. Run it again with --yes")
-    with installation(options, context, f"{name}-source") as source:
-        report(f"Installing {options.chart} in {source.namespace}")
-        source.install({"url": url, "schedule": "* * * * *"})
-        acknowledged = load_and_back_up(source)
-    with installation(options, context, f"{name}-restored") as target:
-        report(f"Restoring into {target.namespace}")
-        target.install({"restoreFrom": f"{url}/latest"})
-        with target.client(target.components.select) as select:
-            check_spans(acknowledged, select.span_ids("before"))
+    with installation(options, context, name) as release:
+        report(f"Installing {options.chart} in {name}")
+        release.install(url)
+        acknowledged = load(release)
+        steps: dict[str, Callable[[], None]] = {}
+        if options.upgrade_from:
+            steps["Upgrading"] = lambda: release.apply({})
+        if (
+            options.chart == "vt-cluster"
+            and len(release.member_states()) > json.loads(release.vtctl("settings", "--json"))["replication_factor"]
+        ):
+            steps["Rolling back a running drain"] = lambda: roll_back_scale_down(release, drain_ends=False)
+            steps["Rolling back a finished drain"] = lambda: roll_back_scale_down(release, drain_ends=True)
+            steps["Deleting all storage pods at once"] = lambda: delete_all_storage_pods(release)
+        steps["Waiting for a scheduled backup, under load"] = lambda: back_up_under_load(release)
+        steps["Deleting the volumes, and restoring"] = lambda: restore_in_place(release, url)
+        for title, step in steps.items():
+            report(title)
+            step()
+            release.check_spans(acknowledged)
     report(f"The drill has passed. You can delete {url}")
 
 

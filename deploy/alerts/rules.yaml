@@ -351,6 +351,13 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} spans per second are rejected as {{ $labels.reason }}. Find the client in the log."
           runbook: docs/runbooks.md#vtspansrejected
+      - alert: VtRequestsLost
+        # A single request can have thousands of spans.
+        expr: sum by (job, namespace, reason) (increase(vt_insert_requests_lost_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has rejected whole requests ({{ $labels.reason }}), and their spans are lost. Find the client in the log."
+          runbook: docs/runbooks.md#vtrequestslost
       - alert: VtWritesStalled
         expr: vt_writes_stalled == 1
         for: 1m
@@ -391,3 +398,47 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot search for anomalies or send them to Alertmanager. Check its log."
           runbook: docs/runbooks.md#vtnotifierfailing
+
+  - name: vt-processes
+    rules:
+      - alert: VtRestarts
+        expr: changes(process_start_time_seconds[1h]) > 2 and on (job, instance) vt_app_version
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has restarted {{ $value }} times in an hour. Check its previous log and its memory limit."
+          runbook: docs/runbooks.md#vtrestarts
+      - alert: VtMemoryPressure
+        expr: avg_over_time(vt_memory_pressure[15m]) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is near its memory budget, and admits fewer writes and queries. Give it more memory."
+          runbook: docs/runbooks.md#vtmemorypressure
+      - alert: VtFileDescriptorsLow
+        expr: process_open_fds / process_max_fds > 0.8 and on (job, instance) vt_app_version
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors. Raise the limit."
+          runbook: docs/runbooks.md#vtfiledescriptorslow
+      - alert: VtBackgroundJobFailing
+        expr: vt_background_job_failing > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The background job {{ $labels.name }} of {{ $labels.instance }} keeps failing. Check its log."
+          runbook: docs/runbooks.md#vtbackgroundjobfailing
+      - alert: VtRemoteWriteFailing
+        expr: increase(vt_remote_write_errors_total[10m]) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot compute or send span metrics. Check its log."
+          runbook: docs/runbooks.md#vtremotewritefailing
+      - alert: VtSeveralClusters
+        expr: vt_unused_clusters > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is configured with storage nodes of several clusters, and uses only one. Check --storageNode."
+          runbook: docs/runbooks.md#vtseveralclusters

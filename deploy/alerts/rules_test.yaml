@@ -592,3 +592,74 @@ tests:
             exp_annotations:
               summary: "stuck has not finished comparing its replicas for a day. See vtctl status."
               runbook: docs/runbooks.md#vtverificationstuck
+
+  - name: one process has lasting problems, and another one brief ones
+    interval: 1m
+    input_series:
+      - {series: 'vt_app_version{job="vt",instance="s1"}', values: '1x40'}
+      - {series: 'vt_app_version{job="vt",instance="s2"}', values: '1x40'}
+      - {series: 'process_start_time_seconds{job="vt",instance="s1"}', values: '1x9 2x9 3x9 4x10'}
+      - {series: 'process_start_time_seconds{job="vt",instance="s2"}', values: '1x20 2x19'}
+      - {series: 'process_start_time_seconds{job="vt",instance="other"}', values: '0+1x40'}
+      - {series: 'vt_memory_pressure{job="vt",instance="s1"}', values: '1x40'}
+      - {series: 'vt_memory_pressure{job="vt",instance="s2"}', values: '0x36 1x3'}
+      - {series: 'process_open_fds{job="vt",instance="s1"}', values: '900x40'}
+      - {series: 'process_max_fds{job="vt",instance="s1"}', values: '1000x40'}
+      - {series: 'process_open_fds{job="vt",instance="s2"}', values: '100x40'}
+      - {series: 'process_max_fds{job="vt",instance="s2"}', values: '1000x40'}
+      - {series: 'vt_background_job_failing{job="vt",instance="s1",name="rollups"}', values: '1x40'}
+      - {series: 'vt_remote_write_errors_total{job="vt",instance="s1"}', values: '0+1x40'}
+      - {series: 'vt_remote_write_errors_total{job="vt",instance="s2"}', values: '0x34 1x5'}
+      - {series: 'vt_unused_clusters{job="vt",instance="s1"}', values: '1x40'}
+      - {series: 'vt_insert_requests_lost_total{job="vt",instance="s1",reason="too large"}', values: '0x34 1x5'}
+      - {series: 'vt_insert_requests_lost_total{job="vt",instance="s1",reason="malformed"}', values: '3x40'}
+    alert_rule_test:
+      - eval_time: 40m
+        alertname: VtRestarts
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s1}
+            exp_annotations:
+              summary: "s1 has restarted 3 times in an hour. Check its previous log and its memory limit."
+              runbook: docs/runbooks.md#vtrestarts
+      - eval_time: 40m
+        alertname: VtMemoryPressure
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s1}
+            exp_annotations:
+              summary: "s1 is near its memory budget, and admits fewer writes and queries. Give it more memory."
+              runbook: docs/runbooks.md#vtmemorypressure
+      - eval_time: 40m
+        alertname: VtFileDescriptorsLow
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s1}
+            exp_annotations:
+              summary: "s1 uses 90% of its file descriptors. Raise the limit."
+              runbook: docs/runbooks.md#vtfiledescriptorslow
+      - eval_time: 40m
+        alertname: VtBackgroundJobFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s1, name: rollups}
+            exp_annotations:
+              summary: "The background job rollups of s1 keeps failing. Check its log."
+              runbook: docs/runbooks.md#vtbackgroundjobfailing
+      - eval_time: 40m
+        alertname: VtRemoteWriteFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s1}
+            exp_annotations:
+              summary: "s1 cannot compute or send span metrics. Check its log."
+              runbook: docs/runbooks.md#vtremotewritefailing
+      - eval_time: 40m
+        alertname: VtSeveralClusters
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s1}
+            exp_annotations:
+              summary: "s1 is configured with storage nodes of several clusters, and uses only one. Check --storageNode."
+              runbook: docs/runbooks.md#vtseveralclusters
+      - eval_time: 40m
+        alertname: VtRequestsLost
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, reason: too large}
+            exp_annotations:
+              summary: "vt has rejected whole requests (too large), and their spans are lost. Find the client in the log."
+              runbook: docs/runbooks.md#vtrequestslost

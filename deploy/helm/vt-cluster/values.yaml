@@ -137,7 +137,7 @@ bucket:
   # -- Secret with the bucket's credentials, under keys such as `AWS_ACCESS_KEY_ID` (docs/data/object-stores.md). Default: the pod's workload
   # identity, set through `serviceAccount.annotations`
   secretName: ""
-  # -- Bucket folder of a lost installation. Its partitions are readable, and stay unchanged until `vtctl bucket take-over`
+  # -- Bucket folder of a lost installation. Its partitions are readable, and stay unchanged until `vtctl take-over`
   adopt: ""
 
 backup:
@@ -162,7 +162,7 @@ backup:
   # -- Time limit of a scheduled backup, including retries. The next one reuses what was uploaded
   timeoutSeconds: 43200
   # -- Backup that storage pods restore if their volumes are empty: a location followed by `/NAME` or `/latest`.
-  # `vtstorage.replicaCount` must equal the backup's number of nodes. Unset it after the restore
+  # `vtstorage.replicaCount` must equal the backup's number of nodes. It has no effect once the restored cluster runs
   restoreFrom: ""
   # -- Restore the backup even if some of its objects are missing or corrupt. Their spans are repaired from replicas, or reported as damaged
   restoreSkipDamaged: false
@@ -248,6 +248,8 @@ vtinsert:
   # -- Additional port for OTLP/gRPC, which the HTTP port also accepts. 0 disables it
   otlpGRPCPort: 4317
   service:
+    # -- Protocol of the port `http`, for meshes and gateways. Default: `https` with TLS, `http` with `route`, or else `kubernetes.io/h2c`
+    appProtocol: ""
     type: ClusterIP
     # -- `None` makes the service headless
     clusterIP: ""
@@ -338,6 +340,8 @@ vtselect:
     readOnlyRootFilesystem: true
     capabilities: {drop: [ALL]}
   service:
+    # -- Protocol of the port `http`, for meshes and gateways. Default: `https` with TLS, `http` with `route`, or else `kubernetes.io/h2c`
+    appProtocol: ""
     type: ClusterIP
     clusterIP: ""
     annotations: {}
@@ -390,7 +394,8 @@ vtstorage:
   replicaCount: 3
   # -- Number of storage nodes before the upgrade. Rarely needed, because the chart detects surplus nodes and drains them
   previousReplicaCount: 0
-  # -- Time limit for draining nodes. With `helm template` and Argo CD, the Job stops after an hour while the drain continues
+  # -- Time limit for draining nodes. With `helm template` and Argo CD, the Job stops after an hour while the drain continues.
+  # With this default, a pod that drains itself gets an hour. Any other value also sets the pods' grace period
   drainTimeoutSeconds: 86400
   # -- Number of empty nodes that bootstrap a new cluster. 0: three, or a majority of all nodes
   bootstrapExpect: 0
@@ -452,6 +457,8 @@ vtstorage:
     # -- See docs/operate/sizing.md. To change it later, [expand the volumes](../../../docs/operate/kubernetes.md#expand-volumes)
     size: 10Gi
   service:
+    # -- Protocol of the port `http`, for meshes and gateways. Default: `tcp`
+    appProtocol: ""
     annotations: {}
     labels: {}
     servicePort: 10491
@@ -494,5 +501,5 @@ vtstorage:
   # -- A `preStop` hook here replaces the chart's hook, which drains surplus nodes and makes other nodes wait until every span has all its replicas
   lifecycle: {}
   minReadySeconds: 5
-  # -- Raised automatically to cover the chart's `preStop` hook
+  # -- Raised automatically to cover the chart's `preStop` hook. A higher value gives a pod longer to drain itself
   terminationGracePeriodSeconds: 90

@@ -102,7 +102,7 @@ bucket:
   # -- Secret with the bucket's credentials, under keys such as `AWS_ACCESS_KEY_ID` (docs/data/object-stores.md). Default: the pod's workload
   # identity, set through `serviceAccount.annotations`
   secretName: ""
-  # -- Bucket folder of a lost installation. Its partitions are readable, and stay unchanged until `vtctl bucket take-over`
+  # -- Bucket folder of a lost installation. Its partitions are readable, and stay unchanged until `vtctl take-over`
   adopt: ""
 
 backup:
@@ -223,6 +223,8 @@ server:
   # -- Port for OTLP/gRPC. 0 disables it
   otlpGRPCPort: 4317
   service:
+    # -- Protocol of the port `http`, for meshes and gateways. Default: `https` with TLS, `http` with `route`, or else `kubernetes.io/h2c`
+    appProtocol: ""
     type: ClusterIP
     annotations: {}
     labels: {}

@@ -52,10 +52,12 @@ def test_charts_pass_helm_lint(chart):
 def test_helm_4_renders_the_same_objects(chart, values):
     """The other tests run Helm 3."""
     files = ["--values", HERE / "values" / values] if values else []
-    command = ["helm4", "template", RELEASE, HELM / chart, "--namespace", "tracing", *files]
+    # Each release of Helm assumes another version by default.
+    version = "--kube-version=1.34.0"
+    command = ["helm4", "template", RELEASE, HELM / chart, "--namespace", "tracing", *files, version]
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
-    assert [o for o in yaml.load_all(done.stdout, Loader) if o] == template(chart, values)
+    assert [o for o in yaml.load_all(done.stdout, Loader) if o] == template(chart, values, version)
 
 
 @pytest.mark.parametrize("chart, values", CASES)
@@ -273,9 +275,10 @@ def test_the_grace_period_covers_the_pre_stop_hook(more):
     """Regardless of the values, because Kubernetes kills the pod when it expires."""
     pod = find(template("vt-cluster", None, *more), "StatefulSet", "vtstorage")["spec"]["template"]["spec"]
     pre_stop = pod["containers"][0]["lifecycle"]["preStop"]
-    waits = 86400
     if "httpGet" in pre_stop:
         waits = int(re.fullmatch(r"/cluster/in_sync\?wait=(\d+)s", pre_stop["httpGet"]["path"])[1])
+    else:
+        waits = int(pre_stop["exec"]["command"][-1])
     assert waits + 30 < pod["terminationGracePeriodSeconds"]
 
 

@@ -39,13 +39,17 @@ STUBS = {
           members)
             if [ -e outside ] && grep -qxF -e "$3" outside; then echo "vtctl: $3: status 503: $(cat no_cluster)" >&2; exit 1; fi
             cat members >/dev/null || exit
+            if [[ $* != *--json* ]]; then sed 's/$/  active/' members; sed 's/$/  draining/' draining 2>/dev/null; exit 0; fi
             sed 's/.*/{"addr":"&","id":"1","mark":{"closing":true}}/' members | paste -sd, | sed 's/.*/{"members":[&],"version":1}/' ;;
           drain)
             [ ! -e refused ] || { cat refused >&2; exit 1; }
             printf '%s\\n' "$2" >>draining
             [ ! -e later ] || mv later api ;;
           status) [ ! -e status ] || cat status ;;
-          get) [ -e in_sync ] || { cat refusal >&2; false; } ;;
+          cancel-drain)
+            touch draining; grep -vxF "$2" draining >kept; mv kept draining
+            grep -qxF "$2" members || printf '%s\\n' "$2" >>members ;;
+          get | prepare-stop) [ -e in_sync ] || { cat refusal >&2; false; } ;;
         esac""",
     "sleep": """
         printf x >>slept
@@ -314,7 +318,7 @@ def test_a_drain_continues_after_the_token_expires(cluster, kubernetes):
     refusing.refusal = (401, "Unauthorized")
     cluster.write("later", refusing.url())
     cluster.write("sleeps_to_drain", "3")
-    cluster.run(leave(), POD_NAME=f"{PODS}-4", SECONDS="5000")
+    cluster.run(leave("--set", "vtstorage.terminationGracePeriodSeconds=86400"), POD_NAME=f"{PODS}-4", SECONDS="5000")
     refusing.close()
     assert addr(4) not in (cluster.folder / "members").read_text()
 
@@ -435,15 +439,38 @@ def test_no_node_is_drained_unless_all_fit(cluster):
     assert not cluster.calls("drain")
 
 
-@pytest.mark.parametrize("status", [400, 503])
-def test_a_pod_waits_for_rebalancing_only_if_its_node_lacks_the_parameter(cluster, kubernetes, status):
+@pytest.mark.parametrize(
+    "refusal, falls_back", [("error: unrecognized subcommand", True), (f"vtctl: {addr(0)}: status 503: no", False)]
+)
+def test_a_pod_stops_without_permission_only_if_its_image_lacks_the_command(cluster, kubernetes, refusal, falls_back):
     cluster.members(3)
     statefulset(kubernetes, 3)
-    cluster.write("refusal", f"vtctl: {addr(0)}: status {status}: rejected")
+    cluster.write("refusal", refusal)
     cluster.run(leave(), POD_NAME=f"{PODS}-0", SECONDS="3600")
-    calls = (cluster.folder / "calls").read_text()
-    assert "allow_rebalancing=true" in calls
-    assert ("in_sync?wait=5s --addr" in calls) == (status == 400)
+    assert cluster.calls("prepare-stop")
+    assert cluster.calls("get") == ["/cluster/in_sync?wait=5s&allow_rebalancing=true", "/cluster/in_sync?wait=5s"] * falls_back
+
+
+def test_a_rollback_reverses_running_and_finished_drains(cluster):
+    cluster.members(5)
+    cluster.write("members", *map(addr, range(4)))
+    cluster.write("draining", addr(3))
+    cluster.write("refusal", "status 503: this node was drained and has left the cluster")
+    cluster.run(drain(5))
+    assert cluster.calls("cancel-drain") == [addr(3), addr(4)]
+
+
+def test_a_pod_cancels_its_drain_if_the_count_is_raised_again(cluster, kubernetes):
+    cluster.members(5)
+    statefulset(kubernetes, 3)
+    raised = Api()
+    statefulset(raised, 5)
+    cluster.write("later", raised.url())
+    cluster.write("sleeps_to_drain", "9")
+    cluster.write("in_sync")
+    cluster.run(leave(), POD_NAME=f"{PODS}-4")
+    raised.close()
+    assert cluster.calls("cancel-drain") == [addr(4)]
 
 
 def test_a_pod_waits_only_briefly_if_its_node_rejects_the_request(cluster, kubernetes):

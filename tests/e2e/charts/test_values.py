@@ -61,7 +61,7 @@ CONTAINER = f"{POD}/containers/0"
         ("vt-cluster", "vtstorage", {"persistentVolume": {"extraLabels": {"a": "b"}}}, "StatefulSet", "spec/volumeClaimTemplates/0/metadata/labels/a", "b"),
         # Services
         ("vt-cluster", "vtinsert", {"service": {"type": "NodePort", "nodePort": 30000}}, "Service", "spec/ports/0/nodePort", 30000),
-        ("vt-cluster", "vtinsert", {"service": {"servicePort": 80}}, "Service", "spec/ports/0", {"name": "http", "port": 80, "targetPort": "http"}),
+        ("vt-cluster", "vtinsert", {"service": {"servicePort": 80}}, "Service", "spec/ports/0", {"name": "http", "port": 80, "targetPort": "http", "appProtocol": "kubernetes.io/h2c"}),
         ("vt-cluster", "vtinsert", {"service": {"servicePort": 80}}, "Deployment", f"{CONTAINER}/ports/0/containerPort", 10481),
         ("vt-cluster", "vtinsert", {"service": {"type": "LoadBalancer", "loadBalancerSourceRanges": ["10.0.0.0/8"]}}, "Service", "spec/loadBalancerSourceRanges", ["10.0.0.0/8"]),
         ("vt-single", "server", {"service": {"type": "LoadBalancer", "externalTrafficPolicy": "Local"}}, "Service", "spec/externalTrafficPolicy", "Local"),
@@ -103,7 +103,7 @@ def test_a_listener_may_have_any_name(tmp_path, chart, component, kind):
     own = container["ports"][0]
     assert own["containerPort"] == 8480
     service = get_path(render_object(tmp_path, chart, {component: values}, "Service", component), "spec/ports/0")
-    assert service == {"name": own["name"], "port": 8480, "targetPort": own["name"]}
+    assert service == {"name": own["name"], "port": 8480, "targetPort": own["name"], "appProtocol": "kubernetes.io/h2c"}
     assert (
         get_path(container, "readinessProbe/httpGet/port") == get_path(container, "livenessProbe/tcpSocket/port") == own["name"]
     )

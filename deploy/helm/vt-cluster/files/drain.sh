@@ -1,9 +1,12 @@
-# Drains the surplus storage nodes, whose pod ordinal is $replicas or higher, before an upgrade, rollback or sync removes their pods. A
-# restarted Job resumes the drain.
+# Makes the cluster's members match the desired number of pods, before an upgrade, rollback or sync changes that number. It drains the nodes
+# whose pod ordinal is $replicas or higher, and cancels the drains of the others. A restarted Job resumes.
 #
 # $1 is the pod name prefix, $2 the service with its port, $3 the desired number of pods, and $4 the previous number, or 0 if unknown. $5 is
 # non-empty if pods also drain their own nodes. Further arguments are flags for vtctl.
 pods=$1 service=$2 replicas=$3 previous=$4 pods_drain_themselves=$5 flags=("${@:6}")
+
+# A rollback replaces this Job. As process 1, the shell would ignore the signal, and start the canceled drains again.
+trap 'exit 1' TERM
 
 # Without users, admin requests need the cluster secret, which is mounted only in that case. Earlier releases lack the flag and do not need
 # it.
@@ -66,6 +69,35 @@ until leaving=$(surplus_nodes); do
   sleep 5
 done
 
+# Prints the nodes that should stay, but are being drained or have left.
+unwanted_drains() {
+  local members number node
+  members=$(vtctl members --addr "$remaining" "${flags[@]}") || return
+  for number in $(seq 0 "$((replicas - 1))"); do
+    node=$pods-$number.$service
+    if [[ $members =~ "$node"\ +draining ]]; then
+      printf '%s\n' "$node"
+    elif [[ $members != *"$node"* ]] && getent hosts "${node%:*}" >/dev/null; then
+      [[ $(vtctl get /-/ready --addr "$node" "${flags[@]}" 2>&1) != *'has left the cluster'* ]] || printf '%s\n' "$node"
+    fi
+  done
+}
+
+# Checking again covers a drain that ends, or that the replaced Job repeats, at the same time.
+cancel_until=$((SECONDS + 60))
+while ! staying=$(unwanted_drains) || [ -n "$staying" ]; do
+  if [ "$SECONDS" -ge "$cancel_until" ]; then
+    echo 'Some drains could not be canceled. See vtctl members, and run vtctl cancel-drain.'
+    break
+  fi
+  for node in $staying; do
+    echo "Canceling the drain of $node."
+    # A node that has left must be asked itself.
+    vtctl cancel-drain "$node" --addr "$node,$remaining" "${flags[@]}" >/dev/null || :
+  done
+  sleep 5
+done
+
 # A dry run checks all nodes together, before any data moves. Earlier releases fail it with another error.
 nodes=()
 for node in $leaving; do nodes+=("$node"); done
@@ -102,7 +134,7 @@ while [ -n "$leaving" ]; do
     [ -z "$reason" ] || printf '%s\n' "$reason"
     reported_reason=$reason
   elif [ -n "$reason" ] && [ "$((SECONDS - blocked_since))" -ge "$max_wait_seconds" ]; then
-    give_up "The drain is blocked: $reason. No pod was removed. To keep the nodes, run vtctl cancel-drain for each."
+    give_up "The drain is blocked: $reason. No pod was removed. To keep the nodes, roll back, or run vtctl cancel-drain for each."
   fi
   sleep 5
   # If the request fails, keep the previous list.

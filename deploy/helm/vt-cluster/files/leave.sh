@@ -1,7 +1,7 @@
 # The preStop hook of a storage pod. It runs while the node still serves, and delays the pod's termination.
 #
-# A pod that is being scaled away drains its node first, however the replica count was changed. Any other pod waits until all replicas are
-# in sync, so that the last replica of a span never goes offline.
+# A pod that is being scaled away drains its node first, however the replica count was changed. Any other pod waits until the cluster
+# lets it stop, so that the last replica of a span never goes offline.
 #
 # $1 is the StatefulSet's path in the Kubernetes API, $2 the pod name prefix, $3 the service with its port, and $4 the timeout in seconds.
 # Further arguments are vtctl's flags for storage nodes.
@@ -56,16 +56,17 @@ others() {
   done
 }
 
-# Succeeds if every span has all its replicas. Earlier releases reject the second parameter, and also wait for rebalancing.
-is_replicated() {
+# Succeeds if the node may stop. An image of an earlier release lacks the command, and can only check that the cluster is in sync.
+may_stop() {
   local output
-  output=$(vtctl get '/cluster/in_sync?wait=5s&allow_rebalancing=true' --addr "$node" "${flags[@]}" 2>&1) && return
-  if [[ $output == "vtctl: $node: status 400"* ]]; then
-    vtctl get '/cluster/in_sync?wait=5s' --addr "$node" "${flags[@]}" 2>&1
-  else
-    printf '%s\n' "$output"
+  output=$(vtctl prepare-stop --wait=5s --addr "$node" "${flags[@]}" 2>&1) && return
+  if [[ $output == *"vtctl: $node: "* && $output != *"vtctl: $node: status 4"* ]]; then
+    printf '%s\n' "${output##*$'\n'}"
     return 1
   fi
+  # Releases before 0.5.0 reject the second parameter.
+  vtctl get '/cluster/in_sync?wait=5s&allow_rebalancing=true' --addr "$node" "${flags[@]}" &>/dev/null ||
+    vtctl get '/cluster/in_sync?wait=5s' --addr "$node" "${flags[@]}" 2>&1
 }
 
 # Prints how many seconds a restarting pod waits for replicas. The wait is short if the number of pods is unknown, because all of them may
@@ -77,7 +78,7 @@ sync_timeout() {
   echo "$((limit < timeout_seconds ? limit : timeout_seconds))"
 }
 
-replicas='' reported=''
+replicas='' reported='' is_draining=''
 while current=$(desired_replicas); [ "$current" != 0 ]; do
   # Keep the last known number: the token is no longer renewed, and the drain may outlast it.
   replicas=${current:-$replicas}
@@ -93,21 +94,22 @@ while current=$(desired_replicas); [ "$current" != 0 ]; do
       exit 0
     fi
     # Repeating the request is harmless, and it may succeed after an earlier failure.
-    output=$(vtctl drain "$node" --yes --addr "${others%,}" "${flags[@]}" 2>&1) && output='The drain is in progress.'
+    output=$(vtctl drain "$node" --yes --addr "${others%,}" "${flags[@]}" 2>&1) && output='The drain is in progress.' is_draining=true
     if [ "$output" != "$reported" ]; then
       log "$POD_NAME is being removed by scaling to $replicas storage pods, and terminates once its node is drained. $output"
       reported=$output
     fi
-  elif output=$(is_replicated); then
-    exit 0
-  elif has_no_cluster; then
+  elif [ -n "$is_draining" ] && vtctl cancel-drain "$node" --addr "${others%,}" "${flags[@]}" >/dev/null 2>&1; then
+    log "The number of pods was raised again, so the drain of $POD_NAME is canceled."
+    is_draining='' timeout_seconds=$((timeout_seconds - SECONDS)) SECONDS=0
+  elif output=$(may_stop) || has_no_cluster; then
     exit 0
   elif [ "$SECONDS" -ge "$(sync_timeout "$output")" ]; then
     log "$POD_NAME terminates after waiting $SECONDS seconds, although some replicas may be out of sync. $output"
     exit 0
   elif [ -z "$reported" ]; then
     reported=waiting
-    log "$POD_NAME terminates once the cluster is in sync (see vtctl status). To stop it now, which can make some spans unavailable:" \
+    log "$POD_NAME terminates once the cluster is in sync and no other pod is stopping (see vtctl status). To stop it now, which can make some spans unavailable:" \
       "kubectl -n $namespace exec $POD_NAME -- sh -c 'kill 1'"
   fi
   sleep 2

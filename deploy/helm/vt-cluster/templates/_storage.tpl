@@ -62,7 +62,7 @@ exec:
     - {{ printf "/apis/apps/v1/namespaces/%s/statefulsets/%s" .Release.Namespace $component }}
     - {{ $component }}
     - {{ include "vt.storage.addr" . }}
-    - {{ int .Values.vtstorage.drainTimeoutSeconds | quote }}
+    - {{ sub (max (int (include "vt.storage.grace" .)) (int .Values.vtstorage.terminationGracePeriodSeconds)) 60 | quote }}
     {{- range include "vt.storage.vtctlFlags" . | fromJsonArray }}
     - {{ . }}
     {{- end }}
@@ -81,9 +81,12 @@ httpGet: {path: "/cluster/in_sync?wait=45s", port: http}
 {{- toYaml $given -}}
 {{- end -}}
 
-{{/* The termination grace period of a storage pod: time to drain or to wait for replicas, plus time to shut down. */}}
+{{/* The termination grace period of a storage pod: time to drain or to wait for replicas, plus time to shut down. The default time
+limit of a drain applies only to the Job: Karpenter ignores the disruption budget of a pod whose grace period is as long as its host's. */}}
 {{- define "vt.storage.grace" -}}
-{{- ternary (add .Values.vtstorage.drainTimeoutSeconds 60) 90 (eq "true" (include "vt.storage.hasRbac" .)) -}}
+{{- $default := (.Files.Get "files/values.json" | fromJson).defaults.vtstorage.drainTimeoutSeconds -}}
+{{- $seconds := int .Values.vtstorage.drainTimeoutSeconds -}}
+{{- ternary (add (ternary 3600 $seconds (eq $seconds (int $default))) 60) 90 (eq "true" (include "vt.storage.hasRbac" .)) -}}
 {{- end -}}
 
 {{/* True if storage pods share a host, or one is not scheduled yet. Also takes "live", the running StatefulSet. */}}

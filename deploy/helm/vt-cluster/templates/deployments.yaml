@@ -2,7 +2,7 @@
 {{- include "vt.init" . }}
 {{- range $name := list "vtinsert" "vtselect" }}
 {{- $values := get $.Values $name }}
-{{- $ctx := dict "root" $ "name" $name "path" (ternary "/insert" "/select" (eq $name "vtinsert")) }}
+{{- $ctx := dict "root" $ "name" $name }}
 {{- /* Add a volume only if it is needed, because `kubectl drain` needs confirmation for pods with local storage. */}}
 {{- if include "vt.writesMetrics" $ctx }}
 {{- $_ := set $ctx "workingDir" "/var/lib/vt" }}

@@ -1,14 +1,16 @@
 {{- /* Drains storage nodes before their pods are removed. Surplus pods also drain themselves, but this Job runs before anything else
 changes, and if it fails, nothing changes.
 
-An upgrade runs it only if Helm sees surplus nodes, so that other upgrades do not wait for it. A rollback always runs it, because the
-number of pods at that time is unknown. So does an upgrade without cluster access. The script then finds the surplus nodes itself. */}}
+An upgrade runs it only if Helm sees surplus nodes, or the Job of an upgrade that has failed, so that other upgrades do not wait for it. A
+rollback always runs it, because the number of pods at that time is unknown. So does an upgrade without cluster access. The script then finds
+the surplus nodes itself. */}}
 {{- include "vt.init" . }}
 {{- $values := .Values.vtstorage }}
 {{- $ctx := dict "root" $ "name" "vtstorage" }}
 {{- $live := include "vt.live" $ctx | fromYaml }}
 {{- $before := int (default (dig "spec" "replicas" 0 $live) $values.previousReplicaCount) }}
-{{- $isNeeded := or (not (include "vt.canLookup" .)) (gt $before (int $values.replicaCount)) }}
+{{- $hasEarlierJob := not (empty (lookup "batch/v1" "Job" .Release.Namespace (printf "%s-drain" (include "vt.component" $ctx)))) }}
+{{- $isNeeded := or $hasEarlierJob (not (include "vt.canLookup" .)) (gt $before (int $values.replicaCount)) }}
 {{- /* Helm reports a conflict only after the Job, which would leave drained nodes running. If the upgrade is forced instead, the pods
 drain themselves. */}}
 {{- $podsDrainThemselves := has "leave.sh" (include "vt.liveContainer" $live | fromYaml | dig "lifecycle" "preStop" "exec" "command" (list)) }}

@@ -1,4 +1,4 @@
-{{- /* Optional objects of each component: disruption budget, network policy and scrape configuration. */}}
+{{- /* Optional objects of each component: disruption budget, network policy, scrape configuration and credentials. */}}
 {{- include "vt.init" . }}
 {{- range $name := list "vtinsert" "vtstorage" "vtselect" }}
 {{- $values := get $.Values $name }}
@@ -24,5 +24,6 @@ hosts at once would take all replicas of some spans offline. */}}
 {{ include "vt.networkPolicy" (merge (dict "policy" $values.networkPolicy "callers" $callers "callees" $releasePods) $ctx) }}
 {{- end }}
 {{- include "vt.scrapes" $ctx }}
+{{- include "vt.credentials.secret" $ctx }}
 {{- end }}
 {{- end }}

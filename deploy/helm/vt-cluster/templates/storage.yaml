@@ -91,7 +91,8 @@ spec:
   selector:
     {{- include "vt.selector" $ctx | nindent 4 }}
   ports:
-    - {name: http, port: {{ include "vt.port" $ctx }}, targetPort: http}
+    {{- /* The port also serves gRPC. By its name alone, a service mesh would convert that to HTTP/1.1. */}}
+    - {name: http, port: {{ include "vt.port" $ctx }}, targetPort: http, appProtocol: {{ default "tcp" $values.service.appProtocol }}}
     {{- with $values.service.extraPorts }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

@@ -1,6 +1,6 @@
 {{- include "vt.init" . }}
 {{- $values := .Values.server }}
-{{- $ctx := dict "root" $ "name" "server" "path" "/" "live" (include "vt.live" (dict "root" . "name" "server") | fromYaml) }}
+{{- $ctx := dict "root" $ "name" "server" "live" (include "vt.live" (dict "root" . "name" "server") | fromYaml) }}
 {{- if dig "enabled" true $values }}
 {{- $flags := merge (include "vt.retentionFlags" $ctx | fromJson) (include "vt.confirm.flags" $ctx | fromJson) (include "vt.secretFlags" $ctx | fromJson) }}
 {{- $_ := set $flags "httpListenAddr" (printf ":%s" (include "vt.port" $ctx)) }}
@@ -47,6 +47,7 @@ spec:
   {{- end }}
 ---
 {{ include "vt.service" $ctx }}
+{{- include "vt.credentials.secret" $ctx }}
 {{- if $values.ingress.enabled }}
 ---
 {{ include "vt.ingress" $ctx }}

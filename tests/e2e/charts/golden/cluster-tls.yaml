@@ -149,8 +149,8 @@ spec:
     app.kubernetes.io/instance: "traces"
     app.kubernetes.io/component: vtinsert
   ports:
-    - {name: http, port: 10481, targetPort: http}
-    - {name: otlpgrpc-tcp, port: 4317, targetPort: otlpgrpc-tcp, appProtocol: grpc}
+    - {name: http, port: 10481, targetPort: http, appProtocol: https}
+    - {name: otlpgrpc-tcp, port: 4317, targetPort: otlpgrpc-tcp, appProtocol: https}
 ---
 # Source: vt-cluster/templates/deployments.yaml
 apiVersion: v1
@@ -172,7 +172,7 @@ spec:
     app.kubernetes.io/instance: "traces"
     app.kubernetes.io/component: vtselect
   ports:
-    - {name: http, port: 10471, targetPort: http}
+    - {name: http, port: 10471, targetPort: http, appProtocol: https}
 ---
 # Source: vt-cluster/templates/storage.yaml
 apiVersion: v1
@@ -196,7 +196,7 @@ spec:
     app.kubernetes.io/instance: "traces"
     app.kubernetes.io/component: vtstorage
   ports:
-    - {name: http, port: 10491, targetPort: http}
+    - {name: http, port: 10491, targetPort: http, appProtocol: tcp}
 ---
 # Source: vt-cluster/templates/deployments.yaml
 apiVersion: apps/v1
@@ -503,7 +503,7 @@ spec:
       serviceAccountName: traces-vt-cluster
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 86460
+      terminationGracePeriodSeconds: 3660
       securityContext:
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
@@ -622,8 +622,8 @@ spec:
                 - |
                   # The preStop hook of a storage pod. It runs while the node still serves, and delays the pod's termination.
                   #
-                  # A pod that is being scaled away drains its node first, however the replica count was changed. Any other pod waits until all replicas are
-                  # in sync, so that the last replica of a span never goes offline.
+                  # A pod that is being scaled away drains its node first, however the replica count was changed. Any other pod waits until the cluster
+                  # lets it stop, so that the last replica of a span never goes offline.
                   #
                   # $1 is the StatefulSet's path in the Kubernetes API, $2 the pod name prefix, $3 the service with its port, and $4 the timeout in seconds.
                   # Further arguments are vtctl's flags for storage nodes.
@@ -678,16 +678,15 @@ spec:
                     done
                   }
               
-                  # Succeeds if every span has all its replicas. Earlier releases reject the second parameter, and also wait for rebalancing.
-                  is_replicated() {
+                  # Succeeds if the node may stop. An image of an earlier release lacks the command, and can only check that the cluster is in sync.
+                  may_stop() {
                     local output
-                    output=$(vtctl get '/cluster/in_sync?wait=5s&allow_rebalancing=true' --addr "$node" "${flags[@]}" 2>&1) && return
-                    if [[ $output == "vtctl: $node: status 400"* ]]; then
-                      vtctl get '/cluster/in_sync?wait=5s' --addr "$node" "${flags[@]}" 2>&1
-                    else
-                      printf '%s\n' "$output"
+                    output=$(vtctl prepare-stop --wait=5s --addr "$node" "${flags[@]}" 2>&1) && return
+                    if [[ $output == *"vtctl: $node: "* && $output != *"vtctl: $node: status 4"* ]]; then
+                      printf '%s\n' "${output##*$'\n'}"
                       return 1
                     fi
+                    vtctl get '/cluster/in_sync?wait=5s' --addr "$node" "${flags[@]}" 2>&1
                   }
               
                   # Prints how many seconds a restarting pod waits for replicas. The wait is short if the number of pods is unknown, because all of them may
@@ -699,7 +698,7 @@ spec:
                     echo "$((limit < timeout_seconds ? limit : timeout_seconds))"
                   }
               
-                  replicas='' reported=''
+                  replicas='' reported='' is_draining=''
                   while current=$(desired_replicas); [ "$current" != 0 ]; do
                     # Keep the last known number: the token is no longer renewed, and the drain may outlast it.
                     replicas=${current:-$replicas}
@@ -715,21 +714,22 @@ spec:
                         exit 0
                       fi
                       # Repeating the request is harmless, and it may succeed after an earlier failure.
-                      output=$(vtctl drain "$node" --yes --addr "${others%,}" "${flags[@]}" 2>&1) && output='The drain is in progress.'
+                      output=$(vtctl drain "$node" --yes --addr "${others%,}" "${flags[@]}" 2>&1) && output='The drain is in progress.' is_draining=true
                       if [ "$output" != "$reported" ]; then
                         log "$POD_NAME is being removed by scaling to $replicas storage pods, and terminates once its node is drained. $output"
                         reported=$output
                       fi
-                    elif output=$(is_replicated); then
-                      exit 0
-                    elif has_no_cluster; then
+                    elif [ -n "$is_draining" ] && vtctl cancel-drain "$node" --addr "${others%,}" "${flags[@]}" >/dev/null 2>&1; then
+                      log "The number of pods was raised again, so the drain of $POD_NAME is canceled."
+                      is_draining=''
+                    elif output=$(may_stop) || has_no_cluster; then
                       exit 0
                     elif [ "$SECONDS" -ge "$(sync_timeout "$output")" ]; then
                       log "$POD_NAME terminates after waiting $SECONDS seconds, although some replicas may be out of sync. $output"
                       exit 0
                     elif [ -z "$reported" ]; then
                       reported=waiting
-                      log "$POD_NAME terminates once the cluster is in sync (see vtctl status). To stop it now, which can make some spans unavailable:" \
+                      log "$POD_NAME terminates once the cluster is in sync and no other pod is stopping (see vtctl status). To stop it now, which can make some spans unavailable:" \
                         "kubectl -n $namespace exec $POD_NAME -- sh -c 'kill 1'"
                     fi
                     sleep 2
@@ -738,7 +738,7 @@ spec:
                 - /apis/apps/v1/namespaces/tracing/statefulsets/traces-vt-cluster-vtstorage
                 - traces-vt-cluster-vtstorage
                 - traces-vt-cluster-vtstorage.tracing.svc.cluster.local:10491
-                - "86400"
+                - "3600"
                 - --tlsCAFile=/etc/vt/tls/ca.crt
                 - --tlsCertFile=/etc/vt/tls/tls.crt
                 - --tlsKeyFile=/etc/vt/tls/tls.key
@@ -1136,12 +1136,15 @@ spec:
           command: ["/bin/bash", "-euo", "pipefail", "-c"]
           args:
             - |
-              # Drains the surplus storage nodes, whose pod ordinal is $replicas or higher, before an upgrade, rollback or sync removes their pods. A
-              # restarted Job resumes the drain.
+              # Makes the cluster's members match the desired number of pods, before an upgrade, rollback or sync changes that number. It drains the nodes
+              # whose pod ordinal is $replicas or higher, and cancels the drains of the others. A restarted Job resumes.
               #
               # $1 is the pod name prefix, $2 the service with its port, $3 the desired number of pods, and $4 the previous number, or 0 if unknown. $5 is
               # non-empty if pods also drain their own nodes. Further arguments are flags for vtctl.
               pods=$1 service=$2 replicas=$3 previous=$4 pods_drain_themselves=$5 flags=("${@:6}")
+              
+              # A rollback replaces this Job. As process 1, the shell would ignore the signal, and start the canceled drains again.
+              trap 'exit 1' TERM
               
               # Without users, admin requests need the cluster secret, which is mounted only in that case. Earlier releases lack the flag and do not need
               # it.
@@ -1204,6 +1207,35 @@ spec:
                 sleep 5
               done
               
+              # Prints the nodes that should stay, but are being drained or have left.
+              unwanted_drains() {
+                local members number node
+                members=$(vtctl members --addr "$remaining" "${flags[@]}") || return
+                for number in $(seq 0 "$((replicas - 1))"); do
+                  node=$pods-$number.$service
+                  if [[ $members =~ "$node"\ +draining ]]; then
+                    printf '%s\n' "$node"
+                  elif [[ $members != *"$node"* ]] && getent hosts "${node%:*}" >/dev/null; then
+                    [[ $(vtctl get /-/ready --addr "$node" "${flags[@]}" 2>&1) != *'has left the cluster'* ]] || printf '%s\n' "$node"
+                  fi
+                done
+              }
+              
+              # Checking again covers a drain that ends, or that the replaced Job repeats, at the same time.
+              cancel_until=$((SECONDS + 60))
+              while ! staying=$(unwanted_drains) || [ -n "$staying" ]; do
+                if [ "$SECONDS" -ge "$cancel_until" ]; then
+                  echo 'Some drains could not be canceled. See vtctl members, and run vtctl cancel-drain.'
+                  break
+                fi
+                for node in $staying; do
+                  echo "Canceling the drain of $node."
+                  # A node that has left must be asked itself.
+                  vtctl cancel-drain "$node" --addr "$node,$remaining" "${flags[@]}" >/dev/null || :
+                done
+                sleep 5
+              done
+              
               # A dry run checks all nodes together, before any data moves. Earlier releases fail it with another error.
               nodes=()
               for node in $leaving; do nodes+=("$node"); done
@@ -1240,7 +1272,7 @@ spec:
                   [ -z "$reason" ] || printf '%s\n' "$reason"
                   reported_reason=$reason
                 elif [ -n "$reason" ] && [ "$((SECONDS - blocked_since))" -ge "$max_wait_seconds" ]; then
-                  give_up "The drain is blocked: $reason. No pod was removed. To keep the nodes, run vtctl cancel-drain for each."
+                  give_up "The drain is blocked: $reason. No pod was removed. To keep the nodes, roll back, or run vtctl cancel-drain for each."
                 fi
                 sleep 5
                 # If the request fails, keep the previous list.

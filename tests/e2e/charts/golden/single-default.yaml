@@ -34,7 +34,7 @@ spec:
     app.kubernetes.io/instance: "traces"
     app.kubernetes.io/component: server
   ports:
-    - {name: http, port: 10428, targetPort: http}
+    - {name: http, port: 10428, targetPort: http, appProtocol: kubernetes.io/h2c}
     - {name: otlpgrpc-tcp, port: 4317, targetPort: otlpgrpc-tcp, appProtocol: grpc}
 ---
 # Source: vt-single/templates/server.yaml

@@ -102,8 +102,11 @@ To test the scheduled backup now, run
 {{- end }}
 {{- with .root.Values.backup.restoreFrom }}
 
-WARNING: every pod with an empty volume restores {{ . }}. Pods with data ignore it.
-Unset backup.restoreFrom once the pods are ready, so that a replaced volume does not restore it again.
+Pods with empty volumes restore {{ . }}. Pods with data ignore it.
+To replace the original, run `vtctl take-over` in a storage pod. Do not run it in a restore test.
+{{- if eq $.name "server" }}
+WARNING: while backup.restoreFrom is set, a replaced volume restores it again.
+{{- end }}
 {{- range $name := list "server" "vtinsert" "vtselect" }}
 {{- range $kind, $exposure := pick (default (dict) (get $.root.Values $name)) "ingress" "route" }}
 {{- if ($exposure).enabled }}

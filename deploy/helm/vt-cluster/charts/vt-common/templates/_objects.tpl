@@ -14,6 +14,13 @@
 {{- printf "%s:%s%s" (include "vt.host" .) (include (ternary "vt.port" "vt.servicePort" $isHeadless) .) (include "vt.pathPrefix" .) -}}
 {{- end -}}
 
+{{/* The protocol of the port `http`, which also serves gRPC. Some gateways reject an HTTPRoute to a port that declares HTTP/2. */}}
+{{- define "vt.appProtocol" -}}
+{{- $values := get .root.Values .name -}}
+{{- $plain := ternary "kubernetes.io/h2c" "http" (not ($values.route).enabled) -}}
+{{- default (ternary "https" $plain (eq "true" (include "vt.hasTls" .))) $values.service.appProtocol -}}
+{{- end -}}
+
 {{/* The service for clients. */}}
 {{- define "vt.service" -}}
 {{- $values := get .root.Values .name -}}
@@ -39,9 +46,9 @@ spec:
   selector:
     {{- include "vt.selector" . | nindent 4 }}
   ports:
-    - {name: http, port: {{ include "vt.servicePort" . }}, targetPort: http{{ with $service.nodePort }}, nodePort: {{ int . }}{{ end }}}
+    - {name: http, port: {{ include "vt.servicePort" . }}, targetPort: http, appProtocol: {{ include "vt.appProtocol" . }}{{ with $service.nodePort }}, nodePort: {{ int . }}{{ end }}}
     {{- with include "vt.grpcPort" . }}
-    - {name: otlpgrpc-tcp, port: {{ . }}, targetPort: otlpgrpc-tcp, appProtocol: grpc}
+    - {name: otlpgrpc-tcp, port: {{ . }}, targetPort: otlpgrpc-tcp, appProtocol: {{ ternary "https" "grpc" (eq "true" (include "vt.hasTls" $)) }}}
     {{- end }}
     {{- with $service.extraPorts }}
     {{- toYaml . | nindent 4 }}
@@ -184,7 +191,16 @@ spec:
     {{- end }}
 {{- end -}}
 
-{{/* An Ingress. "path" is the default path of a host, without --http.pathPrefix. */}}
+{{/* The paths that a component exposes by default, as a JSON list. */}}
+{{- define "vt.publicPaths" -}}
+{{- $select := list "/select" "/ui" "/.well-known/oauth-protected-resource" -}}
+{{- $paths := list -}}
+{{- range get (dict "vtinsert" (list "/insert" "/v1") "vtselect" $select "server" (list "/")) .name -}}
+{{- $paths = append $paths (printf "%s%s" (include "vt.pathPrefix" $) .) -}}
+{{- end -}}
+{{- toJson $paths -}}
+{{- end -}}
+
 {{- define "vt.ingress" -}}
 {{- $ingress := (get .root.Values .name).ingress -}}
 {{- $annotations := merge (dict) (default (dict) $ingress.annotations) -}}
@@ -209,22 +225,24 @@ spec:
     - host: {{ tpl (default "" $host.name) $.root | quote }}
       http:
         paths:
-          {{- $path := default (printf "%s%s" (include "vt.pathPrefix" $) $.path) $host.path }}
+          {{- $path := default (include "vt.publicPaths" $ | fromJsonArray) $host.path }}
           {{- $port := default "http" $host.port }}
           {{- if kindIs "string" $port }}{{ $port = include "vt.portName" (merge (dict "port" $port) $) }}{{ end }}
           {{- range ternary $path (list $path) (kindIs "slice" $path) }}
           - path: {{ . }}
-            pathType: {{ $ingress.pathType }}
+            {{- /* ingress-nginx rejects a dot in a path of another type. */}}
+            pathType: {{ ternary "ImplementationSpecific" $ingress.pathType (and (not $host.path) (contains "/.well-known" .)) }}
             backend:
               service: {name: {{ include "vt.component" $ }}, port: { {{- ternary "name" "number" (kindIs "string" $port) }}: {{ $port -}} }}
           {{- end }}
     {{- end }}
 {{- end -}}
 
-{{/* An HTTPRoute for the Gateway API. Takes the same arguments as vt.ingress. */}}
+{{/* An HTTPRoute for the Gateway API. */}}
 {{- define "vt.route" -}}
 {{- $route := (get .root.Values .name).route -}}
-{{- $path := dict "type" "PathPrefix" "value" (printf "%s%s" (include "vt.pathPrefix" .) .path) -}}
+{{- $matches := list -}}
+{{- range include "vt.publicPaths" . | fromJsonArray }}{{ $matches = append $matches (dict "path" (dict "type" "PathPrefix" "value" .)) }}{{ end -}}
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:
@@ -243,7 +261,7 @@ spec:
     {{- tpl (toYaml .) $.root | nindent 4 }}
     {{- end }}
     - matches:
-        {{- tpl (toYaml (default (list (dict "path" $path)) $route.matches)) .root | nindent 8 }}
+        {{- tpl (toYaml (default $matches $route.matches)) .root | nindent 8 }}
       {{- with $route.filters }}
       filters:
         {{- toYaml . | nindent 8 }}

@@ -6,9 +6,11 @@
 {{- range $name, $value := include "vt.extraArgs" . | fromJson -}}
 {{- $_ := set $flags $name $value -}}
 {{- end -}}
-{{- range $name, $value := $flags }}
-{{- range ternary $value (list $value) (kindIs "slice" $value) }}
-- {{ printf "--%s=%s" $name (include "vt.flagValue" .) | quote }}
+{{- $credentials := include "vt.credentials" . | fromJson -}}
+{{- range $name, $values := $flags }}
+{{- range $index, $value := ternary $values (list $values) (kindIs "slice" $values) }}
+{{- $variable := include "vt.credentials.variable" (dict "flag" $name "index" $index) }}
+- {{ printf "--%s=%s" $name (ternary (printf "$(%s)" $variable) (include "vt.flagValue" $value) (hasKey $credentials $variable)) | quote }}
 {{- end }}
 {{- end }}
 {{- end -}}
@@ -127,7 +129,10 @@ podAntiAffinity:
 labels:
   {{- $more := merge (dict) (default (dict) $values.podLabels) (dict "app" (default .name $values.name)) }}
   {{- include "vt.labels" (merge (dict "labels" $more) .) | nindent 2 }}
-{{- with merge (dict) (default (dict) $values.podAnnotations) (default (dict) .root.Values.global.extraAnnotations) (default (dict) .annotations) }}
+{{- /* Restarts the pods when a credential changes. */}}
+{{- $checksum := dict }}
+{{- with include "vt.credentials" . | fromJson }}{{ $checksum = dict "checksum/flags" (toJson . | sha256sum | trunc 8) }}{{ end }}
+{{- with merge $checksum (default (dict) $values.podAnnotations) (default (dict) .root.Values.global.extraAnnotations) (default (dict) .annotations) }}
 annotations:
   {{- include "vt.stringMap" . | nindent 2 }}
 {{- end }}
@@ -256,6 +261,11 @@ lifecycle:
 {{- end }}
 resources:
   {{- toYaml $values.resources | nindent 2 }}
+{{- /* The sizes of caches and buffers follow the limit only at startup. */}}
+{{- if semverCompare ">=1.33-0" .root.Capabilities.KubeVersion.Version }}
+resizePolicy:
+  - {resourceName: memory, restartPolicy: RestartContainer}
+{{- end }}
 {{- with include "vt.volumeMounts" . }}
 {{ . }}
 {{- end }}

@@ -45,6 +45,10 @@ VTCTL_ variables. The server would also read VT_ variables. */}}
 {{- $env = append $env (dict "name" (printf "VTCTL_%s" $name) "value" $value) -}}
 {{- end -}}
 {{- end -}}
+{{- range $variable, $_ := include "vt.credentials" . | fromJson -}}
+{{- $source := dict "name" (printf "%s-flags" (include "vt.component" $)) "key" $variable -}}
+{{- $env = append $env (dict "name" $variable "valueFrom" (dict "secretKeyRef" $source)) -}}
+{{- end -}}
 {{- concat $env $given | toYaml -}}
 {{- end -}}
 
