@@ -846,7 +846,9 @@ spec:
                       printf '%s\n' "${output##*$'\n'}"
                       return 1
                     fi
-                    vtctl get '/cluster/in_sync?wait=5s' --addr "$node" "${flags[@]}" 2>&1
+                    # Releases before 0.5.0 reject the second parameter.
+                    vtctl get '/cluster/in_sync?wait=5s&allow_rebalancing=true' --addr "$node" "${flags[@]}" &>/dev/null ||
+                      vtctl get '/cluster/in_sync?wait=5s' --addr "$node" "${flags[@]}" 2>&1
                   }
               
                   # Prints how many seconds a restarting pod waits for replicas. The wait is short if the number of pods is unknown, because all of them may
@@ -881,7 +883,7 @@ spec:
                       fi
                     elif [ -n "$is_draining" ] && vtctl cancel-drain "$node" --addr "${others%,}" "${flags[@]}" >/dev/null 2>&1; then
                       log "The number of pods was raised again, so the drain of $POD_NAME is canceled."
-                      is_draining=''
+                      is_draining='' timeout_seconds=$((timeout_seconds - SECONDS)) SECONDS=0
                     elif output=$(may_stop) || has_no_cluster; then
                       exit 0
                     elif [ "$SECONDS" -ge "$(sync_timeout "$output")" ]; then
