@@ -2,8 +2,7 @@
 
 use crate::bucket::{self, BucketAction};
 use crate::connection::NodeHttpClient;
-use crate::requests::{self, NodeRequestError};
-use crate::{CliError, backup};
+use crate::{CliError, backup, requests};
 use common_server::api::admin::AdminEffectResponse;
 use common_server::api::tiering::BucketStatusResponse;
 
@@ -39,11 +38,8 @@ pub(crate) async fn run(client: &NodeHttpClient, addrs: &[String], is_confirmed:
 }
 
 async fn has_bucket(client: &NodeHttpClient, addrs: &[String]) -> Result<bool, CliError> {
-    match requests::get(client, addrs, "/cluster/bucket").await {
-        Ok(body) => Ok(!serde_json::from_str::<BucketStatusResponse>(&body)?.url.is_empty()),
-        Err(NodeRequestError::Rejected { .. }) => Ok(false),
-        Err(error) => Err(error.into()),
-    }
+    let body = requests::get(client, addrs, "/cluster/bucket").await?;
+    Ok(serde_json::from_str::<Option<BucketStatusResponse>>(&body)?.is_some())
 }
 
 /// This also confirms the restored settings.

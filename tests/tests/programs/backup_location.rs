@@ -136,6 +136,26 @@ fn backups_are_created_listed_and_expired() {
 }
 
 #[test]
+fn one_command_takes_over_a_deployment_without_a_bucket() {
+    let location = tempfile::tempdir().unwrap();
+    let url = file_url(location.path());
+    let mut original = ServerOptions::default().flag(format!("--backup.url={url}")).start();
+    send_trace(&original, 1);
+    run_ok(&original, "backup create old");
+    original.stop();
+
+    let restored = restore_options(&format!("{url}/latest"))
+        .flag(format!("--backup.url={url}"))
+        .start();
+    assert_fails(&run(&restored, "take-over"), "Run again with --yes");
+    for _ in 0..2 {
+        run_ok(&restored, "take-over --yes");
+    }
+    run_ok(&restored, "backup create new --keep-last 1");
+    assert_eq!(listed(&restored), ["new:complete"]);
+}
+
+#[test]
 fn a_restore_applies_later_erasures_unless_they_were_revoked() {
     let location = tempfile::tempdir().unwrap();
     let url = file_url(location.path());
