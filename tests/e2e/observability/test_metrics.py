@@ -6,6 +6,7 @@ import re
 
 import pytest
 import yaml
+from conftest import Node, free_ports, until
 
 ROOT = pathlib.Path(__file__).parents[3]
 DEPLOY = ROOT / "deploy"
@@ -66,9 +67,21 @@ def test_the_cluster_dashboard_uses_exported_metrics(cluster):
     assert not {e: m for e in wanted if (m := missing(e, found))}
 
 
-def test_alerts_use_exported_metrics(cluster):
-    found = exported(*cluster)
-    assert not {rule["alert"]: m for rule in alerts() if (m := missing(rule["expr"], found))}
+def test_alerts_use_exported_metrics(cluster, tmp_path):
+    # Only a node with remote write has its metrics. Whether the receiver accepts the samples does not matter.
+    flags = [f"--remoteWrite.url=http://{cluster[0].addr}/api/v1/write", f"--remoteWrite.queuePath={tmp_path}/queue"]
+    writer = Node("vtselect", tmp_path, free_ports(1)[0], f"--storageNode={cluster[0].addr}", *flags)
+
+    def missing_by_alert():
+        found = exported(*cluster, writer)
+        return {rule["alert"]: m for rule in alerts() if (m := missing(rule["expr"], found))}
+
+    try:
+        writer.wait_until_ready()
+        # Some gauges are set in the background.
+        until(lambda: not missing_by_alert(), missing_by_alert)
+    finally:
+        writer.kill()
 
 
 def test_a_missing_metric_is_detected(single):
