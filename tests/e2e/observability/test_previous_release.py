@@ -139,6 +139,12 @@ CORRECTIONS = (
         example="jaeger/api/services?extra_filters=kind:=2",
         expect=lambda previous, request: Outcome(400),
     ),
+    Correction(
+        reason="LogsQL ignored this restriction too. Its stats endpoints reject any request with 422.",
+        pattern=r"logsql/(?!corrected_query).*[?&]extra_label=",
+        example="logsql/query?query=*&limit=1&extra_label=a=b",
+        expect=lambda previous, request: Outcome(422 if request.startswith("logsql/stats_query") else 400),
+    ),
 )
 
 

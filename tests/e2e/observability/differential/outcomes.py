@@ -11,12 +11,15 @@ from dataclasses import dataclass
 from typing import Any
 
 # Only the types of these fields are compared. Two runs of one release choose different exemplars.
-VARYING_QUERY_FIELDS = re.compile(r"inspectedBytes|exemplars")
+# How much a limited search inspects depends on the placement.
+VARYING_QUERY_FIELDS = re.compile(r"inspectedBytes|inspectedSpans|exemplars")
 VARYING_VTCTL_FIELDS = re.compile(
     # The build, long random ids, sizes and timings.
-    r"app_version|commit|cluster|incarnation|(.*[._])?(?<!max_)bytes|share|size|uploaded|objects|query_cpu.*|(node\.)?lease_ms"
+    r"app_version|commit|cluster|deployment|incarnation|(.*[._])?(?<!max_)bytes|share|size|uploaded|objects|query_cpu.*|(node\.)?lease_ms"
     # Raft elections, and the placement, which depends on random node ids.
     r"|leader|(node\.)?is_leader|term|versions?|last_log|applied|matched.*|(?<!settings\.)slots?"
+    # Each round of verification begins an epoch, whenever it runs.
+    r"|epoch|sealed"
 )
 # Addresses, random ids, the current time and sizes in the output of vtctl. Trace ids are longer.
 VARYING_VTCTL_TEXT = re.compile(r"127\.[\d.]+:\d+|\b[0-9a-f]{16}\b|T[\d:.]+Z|\b[\d.]+([kKMG]i?)?B\b|\d+(?= objects)")
@@ -107,7 +110,11 @@ def differs_by_rounding(old: Any, new: Any) -> bool:
 def content_differences(old: Any, new: Any, path: str = "") -> Iterator[str]:
     if isinstance(old, dict) and isinstance(new, dict):
         for key, value in old.items():
-            yield from content_differences(value, new[key], f"{path}.{key}") if key in new else [f"{path}.{key} is missing"]
+            if key in new:
+                yield from content_differences(value, new[key], f"{path}.{key}")
+            # Exemplars are a sample, so a series may have none.
+            elif key != "exemplars" or not path.startswith(".series["):
+                yield f"{path}.{key} is missing"
     elif isinstance(old, Lines) and isinstance(new, Lines):
         for line in old:
             index = next((index for index, other in enumerate(new) if not any(content_differences(line, other))), None)

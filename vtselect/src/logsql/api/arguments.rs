@@ -197,8 +197,11 @@ impl LogsqlArgs {
         };
         text.push('&');
         text.push_str(parts.uri.query().unwrap_or_default());
-        check_options(RouteGroup::Logsql, &text, &parts.headers)
-            .map_err(|error| LogsqlApiError::bad_request(error.to_string()))?;
+        // This route reads no spans, so there is nothing to restrict.
+        if !parts.uri.path().ends_with("/corrected_query") {
+            check_options(RouteGroup::Logsql, &text, &parts.headers)
+                .map_err(|error| LogsqlApiError::bad_request(error.to_string()))?;
+        }
         let now = UnixNanos::now().0;
         Ok(Self {
             params: UrlParams::parse(Some(&text)),
