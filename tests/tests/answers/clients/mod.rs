@@ -64,6 +64,10 @@ const ROUTES_COVERED_ELSEWHERE: &[(&str, &[&str])] = &[
         &["/select/mcp", "/select/tempo/api/mcp"],
     ),
     ("the web interface in `tests/ui`, and `vtctl usage`", &["/select/usage"]),
+    (
+        "clients of VictoriaTraces, in `programs::victoriatraces`",
+        &["/select/buildinfo", "/select/tenant_ids"],
+    ),
     ("operators", &["/internal/queries", "/internal/queries/end"]),
     (
         "`vtctl export`, whose files DuckDB reads in `tests/e2e`",
