@@ -30,6 +30,7 @@ script_parts=(
   'observability  observability.sh alertmanager.sh'
   'sso-and-llm    keycloak.sh llm_senders.sh'
   'collector      collector.sh'
+  'month          month.sh'
 )
 
 # for_each_part ACTION: calls `ACTION NAME SUITE [VARIABLE=VALUE…]` for each part, with its suite and variables for test.sh.
