@@ -55,7 +55,13 @@ fn count(cluster: &Cluster) -> u64 {
 }
 
 fn verify(cluster: &Cluster) -> Value {
-    let round = cluster.admin_request("/cluster/verify", &Value::Null)["round"].as_u64();
+    let mut round = None;
+    cluster.wait("all nodes have reported that they support verification", || {
+        let (status, response) = cluster.storage[0].admin_request("/cluster/verify", "application/json", b"null");
+        assert!(matches!(status, 200 | 409), "{response}");
+        round = serde_json::from_str::<Value>(&response).expect("a JSON response")["round"].as_u64();
+        status == 200
+    });
     let status = || cluster.status("/cluster/status")["verification"].clone();
     cluster.wait("the verification has ended", || status()["round"].as_u64() >= round);
     status()
