@@ -222,7 +222,13 @@ fn options(mode: DBRecoveryMode) -> io::Result<Options> {
     options.create_missing_column_families(true);
     // Each command logs the whole state. On a full node, that takes the space in which moved spans are dropped.
     options.set_max_total_wal_size(2 << 20);
+    // By default, RocksDB's text log grows without a limit, and its manifest up to a gigabyte.
     options.set_keep_log_file_num(2);
+    options.set_max_log_file_size(1 << 20);
+    options.set_log_level(rocksdb::LogLevel::Warn);
+    options.set_stats_dump_period_sec(0);
+    options.set_stats_persist_period_sec(0);
+    options.set_max_manifest_file_size(4 << 20);
     options.set_max_open_files(64);
     options.set_paranoid_checks(true);
     options.set_wal_recovery_mode(mode);

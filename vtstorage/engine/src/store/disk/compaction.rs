@@ -14,6 +14,11 @@ use vtstorage_disk::error::StorageError;
 /// A number of files that no column family reaches.
 const UNREACHABLE_FILE_COUNT: &str = "1000000";
 
+/// A family that belongs to no partition is compacted if it has more files than this, and they are smaller than this on
+/// average.
+const MAX_SMALL_FILES: usize = 4;
+const SMALL_FILE_BYTES: u64 = 64 << 10;
+
 /// Why a partition is in the compaction list. A partition has one entry per reason, because each is removed by its own
 /// pass: an erasure is complete only after the catalog and RocksDB's log have been cleaned as well.
 ///
@@ -61,6 +66,21 @@ impl RocksStore {
     /// Compacts a column family, if it exists, into a single level, so that no deleted data remains below a tombstone.
     pub(crate) fn compact_family(&self, name: &str) -> Result<(), StorageError> {
         self.compact_range(name, None, None, &CompactOptions::default())
+    }
+
+    /// Combines the small files of the families that belong to no partition. The keys of a queue only ascend, so RocksDB
+    /// moves its files to the last level without compacting them, even if they hold nothing but tombstones. Each backup
+    /// would leave one behind for good.
+    pub(crate) fn combine_small_files(&self) -> Result<(), StorageError> {
+        for name in families::FIXED {
+            let files = self.db().get_column_family_metadata_cf(&self.family(name)?);
+            if files.file_count > MAX_SMALL_FILES && files.size < files.file_count as u64 * SMALL_FILE_BYTES {
+                let mut options = CompactOptions::default();
+                options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+                self.compact_range(name, None, None, &options)?;
+            }
+        }
+        Ok(())
     }
 
     /// Compacts some chunk files of a partition, if it exists.

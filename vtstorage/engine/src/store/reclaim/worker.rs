@@ -18,6 +18,8 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 const MIN_DEFERRED_INDEX_BYTES: u64 = 1 << 20;
 /// A start restores a smaller memtable within a few milliseconds.
 const MIN_IDLE_FLUSH_BYTES: u64 = 512 << 10;
+/// The free space that combining small files needs at most.
+const SMALL_COMPACTION_BYTES: u64 = 16 << 20;
 
 impl SpaceReclaimer {
     /// Main loop of the compaction thread.
@@ -58,10 +60,10 @@ impl SpaceReclaimer {
                 || !self.days_with_many_new_files().is_empty();
             let outcome = if is_due { self.reclaim() } else { Ok(()) };
             has_unfinished_work = outcome.is_err();
-            match outcome {
+            match outcome.and_then(|()| self.combine_small_files()) {
                 Ok(()) => {}
                 Err(StorageError::Closed) => return,
-                Err(error) => tracing::warn!(%error, "cannot compact the files of a partition; retrying"),
+                Err(error) => tracing::warn!(%error, "cannot compact RocksDB's files; retrying"),
             }
         }
     }
@@ -73,6 +75,21 @@ impl SpaceReclaimer {
         if self.compaction_lock.try_lock_for(SHUTDOWN_TIMEOUT).is_none() {
             self.context.rocks.stop_background_work();
         }
+    }
+
+    pub(crate) fn combine_small_files(&self) -> Result<(), StorageError> {
+        // Like RocksDB's own compactions of these families, it is off until a start without a suspect file.
+        let corruption = self.blocks.corruption();
+        if corruption.was_suspect || corruption.is_suspect() || self.disk.is_read_only() {
+            return Ok(());
+        }
+        // A compaction first flushes the memtable of its family.
+        if self.disk.spare_bytes() < self.context.rocks.memtable_size() + SMALL_COMPACTION_BYTES {
+            return Ok(());
+        }
+        let _compaction = self.compaction_lock.lock();
+        self.context.ensure_open()?;
+        self.context.rocks.combine_small_files()
     }
 
     /// Has the indexes of partitions that have just settled checked for tombstones. Returns true if there are any.
