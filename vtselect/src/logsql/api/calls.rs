@@ -117,9 +117,11 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
     };
     api.execute_json(&request, None, move |engine, query, out| {
         let mut edges = match query_edges(engine, query, ServiceGraphQuery::details()) {
-            // Storage nodes of an earlier release do not support all details. A query that is invalid for
-            // another reason fails again.
-            Err(ExecError::Source(QueryError::Invalid(_))) => query_edges(engine, query, ServiceGraphQuery::summary()),
+            // Storage nodes of an earlier release do not support all details, and addresses may be too many. A query
+            // that fails for another reason fails again.
+            Err(ExecError::Source(QueryError::Invalid(_) | QueryError::OverBudget { .. })) => {
+                query_edges(engine, query, ServiceGraphQuery::summary())
+            }
             result => result,
         }?;
         if let Some(service) = &service {

@@ -25,8 +25,8 @@ const DEFAULT_LOOKBACK: Duration = Duration::from_secs(3_600);
 /// Maximum number of steps after the first point of a range query, as in Prometheus.
 const MAX_RANGE_STEPS: u64 = 11_000;
 
-const TOO_MANY_LINKS_WARNING: &str =
-    "the number of message links exceeds --search.maxLinks: values for the busiest services are estimated";
+const TOO_MANY_LINKS_WARNING: &str = "the number of message links exceeds --search.maxLinks: values for the busiest services are estimated. A small \
+    --search.maxMemoryPerQuery lowers that limit";
 
 /// Evaluates an instant query. The time defaults to now.
 pub(in crate::prometheus) async fn query(

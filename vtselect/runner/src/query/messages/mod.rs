@@ -30,6 +30,12 @@ use std::time::Duration;
 /// Maximum number of messages whose producers are looked up by one plan. Each adds about 50 bytes to the plan.
 const LOOKUP_BATCH_SIZE: usize = 1 << 14;
 
+/// A query follows one link for this many bytes of its memory limit. That leaves about half for the spans that it reads.
+const BYTES_PER_LINK: usize = 1_024;
+
+/// This many links of a service are enough to divide them among its producers, but not among time steps too.
+const LINKS_PER_ESTIMATE: u64 = 1_024;
+
 /// The spans that receive and process a message count as one call if they start at most this far apart.
 const MAX_RECEIVE_TO_PROCESS_GAP: Duration = Duration::from_secs(600);
 
@@ -52,7 +58,7 @@ impl SpanSource for MessageLinkSource {
             return self.source.query(plan, context).await;
         };
         let graph_query = graph_query.clone();
-        let max_links = self.max_links;
+        let max_links = self.max_links.min((context.memory_limit() / BYTES_PER_LINK) as u64);
         let resolver = MessageLinkResolver {
             source: self.source.clone(),
             plan,
@@ -78,11 +84,13 @@ impl MessageLinkResolver {
         let calls: Vec<usize> = calls.map(|edge| edge.group).collect();
         if calls.len() < groups.len() {
             groups = groups.select(&calls);
-            let sample = LinkSample::new(self.links_by_service().await?, max_links);
+            let has_time_steps = graph_query.by.iter().any(|by| by.key.is_time());
+            let max_sampled = if has_time_steps { u64::MAX } else { LINKS_PER_ESTIMATE };
+            let sample = LinkSample::new(self.links_by_service().await?, max_links, max_sampled);
             if !sample.includes_all() {
                 self.context.mark_estimated();
             }
-            self.add_messages(&graph_query, &sample, &mut groups).await?;
+            self.add_messages(&graph_query, sample, &mut groups).await?;
         }
         let stats = self.stats;
         Ok(QueryResult::Groups { groups, stats })
@@ -119,21 +127,27 @@ impl MessageLinkResolver {
     async fn add_messages(
         &mut self,
         graph_query: &ServiceGraphQuery,
-        sample: &LinkSample,
+        mut sample: LinkSample,
         groups: &mut AggregateGroups,
     ) -> Result<(), QueryError> {
-        let mut receipts = MessageReceiptSet::new(graph_query, self.context.clone());
-        let consumers = self.plan.filter.clone().and(sample.filter()).and(message_link_filter());
-        self.for_each_span(self.plan.range, consumers, |span| {
-            receipts.add(span, sample.weight(span))
-        })
-        .await?;
+        let context = self.context.clone();
+        let mut receipts = loop {
+            let mut receipts = MessageReceiptSet::new(graph_query, context.clone());
+            let consumers = self.plan.filter.clone().and(sample.filter()).and(message_link_filter());
+            self.for_each_span(self.plan.range, consumers, |span| {
+                sample.record(span, &context);
+                receipts.add(span)
+            })
+            .await?;
+            if !sample.widen() {
+                break receipts;
+            }
+        };
         self.exclude_later_calls(&mut receipts).await?;
         // Messages consumed at about the same time were also sent at about the same time, so each plan reads few
         // blocks.
-        for receipts in receipts.take_sorted_by_time().chunks(LOOKUP_BATCH_SIZE) {
+        for receipts in receipts.take_sorted_by_time(&sample).chunks(LOOKUP_BATCH_SIZE) {
             let mut senders = MessageSenders::new(graph_query, receipts);
-            let context = self.context.clone();
             // A message may wait in its queue for days.
             self.for_each_span(TimeRange::ALL, senders.filter(), |span| {
                 senders.add(span, &context);

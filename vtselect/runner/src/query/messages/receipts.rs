@@ -8,6 +8,7 @@
 //! - Downsampling samples the two traces independently. A message between them survives with a probability of one in
 //!   the product of their weights, so it is counted with that product.
 
+use super::sample::LinkSample;
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::sampling::SamplingWeight;
 use common_model::span::{Span, SpanKind, StatusCode};
@@ -16,7 +17,9 @@ use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::graph::{
     CallMeasurement, CallSide, ConnectionType, ServiceGraphQuery, message_links, message_wait_nanos,
 };
-use common_plan::query::{AggregateGroups, Column, GroupKey, Predicate, SpanField, SpanFilter, TextMatch};
+use common_plan::query::{
+    AggregateGroups, Column, GroupKey, GroupKeyValue, Predicate, SpanField, SpanFilter, TextMatch,
+};
 use hashbrown::{HashMap, HashSet};
 use std::sync::Arc;
 
@@ -119,8 +122,8 @@ impl<'q> MessageReceiptSet<'q> {
         }
     }
 
-    /// Adds the receipts of a span that represents `weight` spans.
-    pub(super) fn add(&mut self, span: &Span, weight: u64) -> Result<(), QueryError> {
+    /// Adds the receipts of a span.
+    pub(super) fn add(&mut self, span: &Span) -> Result<(), QueryError> {
         let consumer = Arc::new(MessageEndpoint::new(self.query, span, false, &self.context));
         let previous_count = self.receipts.len();
         for link in message_links(span).filter(|link| !link.trace_id.is_zero() && !link.span_id.is_zero()) {
@@ -129,7 +132,7 @@ impl<'q> MessageReceiptSet<'q> {
             let receipt = self.receipts.entry(key).or_insert_with(|| ConsumedMessage {
                 message,
                 consumer: consumer.clone(),
-                weight,
+                weight: 1,
             });
             if receipt.consumer.rank() < consumer.rank() {
                 receipt.consumer = consumer.clone();
@@ -165,10 +168,20 @@ impl<'q> MessageReceiptSet<'q> {
         }
     }
 
-    /// Removes and returns all receipts, sorted by the start time of their consumers.
-    pub(super) fn take_sorted_by_time(&mut self) -> Vec<ConsumedMessage> {
+    /// Removes and returns all receipts with their weights, sorted by the start time of their consumers.
+    pub(super) fn take_sorted_by_time(&mut self, sample: &LinkSample) -> Vec<ConsumedMessage> {
         let mut sorted: Vec<ConsumedMessage> = std::mem::take(&mut self.receipts).into_values().collect();
-        sorted.sort_by_cached_key(|receipt| receipt.consumer.start);
+        sorted.sort_by_cached_key(|receipt| (receipt.consumer.start, receipt.message));
+        // Weights are integers, so each passes its rounding error on to the next one of its service.
+        let mut rounding_errors: HashMap<EncodedKeyPart, f64> = HashMap::new();
+        for receipt in sorted.iter_mut().filter(|_| !sample.includes_all()) {
+            let service = &receipt.consumer.service;
+            let name = GroupKeyValue::decode_key(service).next().map(GroupKeyValue::text);
+            let error = rounding_errors.entry(service.clone()).or_default();
+            let exact = sample.weight(&name.unwrap_or_default()) + *error;
+            receipt.weight = exact.round().max(1.0) as u64;
+            *error = exact - receipt.weight as f64;
+        }
         sorted
     }
 }

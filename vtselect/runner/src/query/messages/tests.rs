@@ -65,15 +65,17 @@ async fn links_are_followed_up_to_the_limit_and_estimated_beyond_it() {
     let context = QueryContext::unlimited();
     assert_eq!(call_counts(20_003, context.clone()).await.unwrap(), [20_000, 3]);
     assert_eq!((context.memory_used(), context.is_estimated()), (0, false));
-    let small = || QueryContext::new(Duration::from_secs(600), 1 << 20);
-    let rejected = call_counts(20_003, small()).await;
-    assert!(matches!(rejected, Err(QueryError::OverBudget { .. })), "{rejected:?}");
-    // One in 32 links is followed: about 625, with a standard deviation of 25.
-    let context = small();
-    let estimated = call_counts(1_000, context.clone()).await.unwrap();
-    assert!(context.is_estimated());
-    assert!(
-        estimated[0].abs_diff(20_000) < 4 * 25 * 32 && estimated[1] == 3,
-        "{estimated:?}"
-    );
+    for (max_links, memory_bytes) in [(1_000, usize::MAX), (20_003, 1 << 20)] {
+        let context = QueryContext::new(Duration::from_secs(600), memory_bytes);
+        assert_eq!(call_counts(max_links, context.clone()).await.unwrap(), [20_000, 3]);
+        assert!(context.is_estimated());
+    }
+}
+
+#[test]
+fn a_sample_with_few_spans_is_widened_once() {
+    let mut sample = LinkSample::new([("batches".to_owned(), 1_000_000)].into(), 200_000, LINKS_PER_ESTIMATE);
+    let narrow = sample.filter();
+    assert!(sample.widen() && sample.filter() != narrow);
+    assert!(!sample.widen());
 }
