@@ -4,6 +4,7 @@
 use super::period::{SilentPeriod, minutes_in};
 use super::senders::{Delivery, Senders, read_deliveries};
 use crate::detector::AnomalyCandidate;
+use crate::operation::kind_filter;
 use crate::reader::{AnalysisReader, count, failed, group_number};
 use crate::time_series::OperationSeries;
 use crate::{AnomalyFinding, AnomalySymptom, Proportion, SpanOperation};
@@ -105,6 +106,9 @@ impl StoppedReceiver {
         if count_failures(reader, self.period.range(), self.operation.filter())?.total > 0.0 {
             return Ok(None);
         }
+        if !self.is_anything_sent(reader)? {
+            return Ok(None);
+        }
         let since = self.period.read_onset(reader, self.operation.filter())?;
         let mut recent = self.window_until(self.settled_until);
         recent.start = recent.start.max(since);
@@ -164,6 +168,15 @@ impl StoppedReceiver {
             }
         }
         Ok(Some(candidate))
+    }
+
+    /// True if any service has sent a message or call in the second half of the silence. If all traffic has stopped,
+    /// this saves looking up the senders of each operation.
+    fn is_anything_sent(&self, reader: &AnalysisReader<'_>) -> Result<bool, QueryError> {
+        let TimeRange { start, end } = self.period.range();
+        let middle = UnixNanos(start.0.midpoint(self.settled_until.0));
+        let is_sent = SpanFilter::any([SpanKind::CLIENT, SpanKind::PRODUCER].map(kind_filter).into());
+        Ok(count_failures(reader, TimeRange::new(middle, end), is_sent)?.total > 0.0)
     }
 
     fn window_until(&self, end: UnixNanos) -> TimeRange {
