@@ -3,19 +3,16 @@
 
 use super::SpanOperation;
 use super::change_point::Proportion;
+use super::failures::{FailureGrouping, FailureKey};
 use super::first_seen::FirstSeenQuery;
 use super::reader::{
-    AnalysisReader, ExampleSpan, between, count, failed, field_function, group_by, group_number, group_timestamp,
-    id_filter,
+    AnalysisReader, ExampleSpan, between, count, failed, group_by, group_number, id_filter, strings_filter,
 };
 use super::time_steps::{NANOS_PER_MINUTE, TimeSteps, preceding_range};
 use super::weights::OperationWeights;
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::contract::QueryError;
-use common_plan::query::derived::{self, DerivedField};
-use common_plan::query::{
-    AggregateGroups, Column, EventField, FunctionKind, GroupKeyValue, SpanField, SpanFilter, TraceOrder,
-};
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::{Column, QueryResult, QueryShape, SpanField, SpanFilter, TraceOrder};
 use common_plan::schedule::maybe_yield;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,7 +39,8 @@ pub struct ErrorSummary {
     pub succeeded: Proportion,
 }
 
-/// Failures that are identical except for numbers in the message.
+/// Failures that are identical except for numbers in the message. If there are too many such groups, they may also
+/// differ in the span name or the message.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ErrorGroup {
     pub operation: SpanOperation,
@@ -50,7 +48,7 @@ pub struct ErrorGroup {
     pub exception: String,
     /// The derived error of the latest failure, without the exception type
     pub message: String,
-    /// True if other failures in the group have different numbers in the message
+    /// True if other failures in the group have a different message
     pub message_varies: bool,
     pub spans: u64,
     pub first: UnixNanos,
@@ -68,92 +66,101 @@ pub struct ErrorSummaryQuery {
     pub range: TimeRange,
     /// Step length in nanoseconds. Steps start at multiples of it
     pub step: u64,
-    /// Normalizes a message, so that messages of the same group become equal
-    pub pattern: fn(&str) -> String,
 }
 
-type ErrorGroupMap = BTreeMap<(SpanOperation, String, String), ErrorGroup>;
+type ErrorGroupMap = BTreeMap<FailureKey, ErrorGroup>;
 
 /// Groups the failed spans in the query's range.
 ///
 /// # Errors
 /// Returns an error if a storage query fails.
 pub fn summarize_errors(reader: &AnalysisReader<'_>, query: &ErrorSummaryQuery) -> Result<ErrorSummary, QueryError> {
-    let mut error_groups = query.group_failures(reader, TimeSteps::new(query.range, query.step))?;
-    if !error_groups.is_empty() {
-        query.mark_new(reader, &mut error_groups)?;
+    let [finest, coarser @ ..] = FailureGrouping::ALL;
+    let mut outcome = query.summarize(reader, finest);
+    for grouping in coarser {
+        if matches!(outcome, Err(QueryError::OverBudget { .. })) {
+            outcome = query.summarize(reader, grouping);
+        }
     }
-    let mut error_groups: Vec<ErrorGroup> = error_groups.into_values().collect();
-    error_groups.sort_by_key(|group| (!group.is_new, Reverse(group.spans), group.exception.is_empty()));
-    let total_groups = error_groups.len();
-    let spans = error_groups.iter().map(|group| group.spans).sum();
-    error_groups.truncate(MAX_REPORTED_GROUPS);
-    // One failure also fails the spans around it, but usually only its origin has an exception.
-    error_groups.sort_by_key(|group| (!group.is_new, group.exception.is_empty()));
-    find_examples(reader, query.range, &mut error_groups)?;
-    Ok(ErrorSummary {
-        groups: error_groups,
-        total_groups,
-        spans,
-        succeeded: root_success_rate(reader, query.range)?,
-    })
+    outcome
 }
 
 impl ErrorSummaryQuery {
-    /// Different status codes are different errors, unlike other numbers.
-    fn pattern_of(&self, message: &str) -> String {
-        match message.strip_prefix("HTTP ").map(str::parse::<u16>) {
-            Some(Ok(_)) => message.to_owned(),
-            _ => (self.pattern)(message),
+    fn summarize(&self, reader: &AnalysisReader<'_>, grouping: FailureGrouping) -> Result<ErrorSummary, QueryError> {
+        let memory = reader.context.scoped();
+        let mut error_groups = self.group_failures(reader, grouping, &memory)?;
+        if !error_groups.is_empty() {
+            self.mark_new(reader, grouping, &mut error_groups)?;
         }
+        let mut error_groups = Vec::from_iter(error_groups);
+        error_groups.sort_by_key(|(_, group)| (!group.is_new, Reverse(group.spans), group.exception.is_empty()));
+        let total_groups = error_groups.len();
+        let spans = error_groups.iter().map(|(_, group)| group.spans).sum();
+        error_groups.truncate(MAX_REPORTED_GROUPS);
+        // One failure also fails the spans around it, but usually only its origin has an exception.
+        error_groups.sort_by_key(|(_, group)| (!group.is_new, group.exception.is_empty()));
+        find_examples(reader, self.range, grouping, &mut error_groups)?;
+        Ok(ErrorSummary {
+            groups: error_groups.into_iter().map(|(_, group)| group).collect(),
+            total_groups,
+            spans,
+            succeeded: root_success_rate(reader, self.range)?,
+        })
     }
 
-    fn group_failures(&self, reader: &AnalysisReader<'_>, steps: TimeSteps) -> Result<ErrorGroupMap, QueryError> {
-        let groups = aggregate_failures(reader, self.range, steps)?;
-        let mut error_groups = ErrorGroupMap::new();
-        for group in 0..groups.len() {
+    fn group_failures(
+        &self,
+        reader: &AnalysisReader<'_>,
+        grouping: FailureGrouping,
+        memory: &QueryContext,
+    ) -> Result<ErrorGroupMap, QueryError> {
+        let steps = TimeSteps::new(self.range, self.step);
+        // With each group, the hash of one of its errors.
+        let mut groups: BTreeMap<FailureKey, (ErrorGroup, i64)> = BTreeMap::new();
+        for count in grouping.count(reader, self.range, steps)? {
             maybe_yield()?;
-            let (operation, exception, message, step) = parse_group_key(&groups, group, steps);
-            let (Some(first), Some(last)) = (group_timestamp(&groups, 1, group), group_timestamp(&groups, 2, group))
-            else {
-                continue;
-            };
-            let group_key = (operation.clone(), exception.clone(), self.pattern_of(&message));
-            let error_group = error_groups.entry(group_key).or_insert_with(|| ErrorGroup {
-                operation,
-                exception,
-                message: message.clone(),
-                message_varies: false,
-                spans: 0,
-                first,
-                last,
-                is_new: false,
-                steps: vec![0; steps.count()],
-                example: None,
+            if !groups.contains_key(&count.key) {
+                let bytes = 2 * (size_of::<ErrorGroup>() + count.key.pattern.len()) + steps.count() * size_of::<u64>();
+                memory.reserve(bytes, "grouping errors")?;
+            }
+            let (group, hash) = groups.entry(count.key).or_insert_with_key(|key| {
+                let group = ErrorGroup {
+                    operation: key.operation.clone(),
+                    exception: key.exception.clone(),
+                    // Until an example is found.
+                    message: without_exception(&key.pattern, &key.exception).to_owned(),
+                    message_varies: false,
+                    spans: 0,
+                    first: count.starts.start,
+                    last: count.starts.end,
+                    is_new: false,
+                    steps: vec![0; steps.count()],
+                    example: None,
+                };
+                (group, count.error_hashes[0])
             });
-            let spans = group_number(&groups, 0, group) as u64;
-            error_group.spans += spans;
-            error_group.message_varies |= error_group.message != message;
-            error_group.first = error_group.first.min(first);
-            if last > error_group.last {
-                (error_group.last, error_group.message) = (last, message);
-            }
-            if let Some(step) = error_group.steps.get_mut(step) {
-                *step += spans;
+            group.spans += count.spans;
+            group.message_varies |= count.error_hashes != [*hash; 2];
+            group.first = group.first.min(count.starts.start);
+            group.last = group.last.max(count.starts.end);
+            if let Some(step) = group.steps.get_mut(count.step) {
+                *step += count.spans;
             }
         }
-        Ok(error_groups)
+        Ok(groups.into_iter().map(|(key, (group, _))| (key, group)).collect())
     }
 
-    fn mark_new(&self, reader: &AnalysisReader<'_>, error_groups: &mut ErrorGroupMap) -> Result<(), QueryError> {
+    fn mark_new(
+        &self,
+        reader: &AnalysisReader<'_>,
+        grouping: FailureGrouping,
+        error_groups: &mut ErrorGroupMap,
+    ) -> Result<(), QueryError> {
         let earlier = preceding_range(self.range, MIN_ABSENCE_NANOS);
-        let single_step = TimeSteps::new(earlier, earlier.end.0);
-        let groups = aggregate_failures(reader, earlier, single_step)?;
         let mut known = BTreeSet::new();
-        for group in 0..groups.len() {
+        for count in grouping.count(reader, earlier, TimeSteps::new(earlier, earlier.end.0))? {
             maybe_yield()?;
-            let (operation, exception, message, _) = parse_group_key(&groups, group, single_step);
-            known.insert((operation, exception, self.pattern_of(&message)));
+            known.extend(Some(count.key).filter(|key| error_groups.contains_key(key)));
         }
         let mut candidates: Vec<&mut ErrorGroup> = error_groups
             .iter_mut()
@@ -163,12 +170,21 @@ impl ErrorSummaryQuery {
         if candidates.is_empty() {
             return Ok(());
         }
+        let mut by = SpanOperation::group_keys();
+        by.pop_if(|_| candidates.iter().all(|group| group.operation.name.is_none()));
         let query = FirstSeenQuery {
-            by: SpanOperation::group_keys(),
+            by,
             read_key: |mut key| SpanOperation::from_group_key(&mut key),
         };
         let operations = candidates.iter().map(|group| group.operation.clone()).collect();
-        let first_starts = query.first_starts(reader, TimeRange::new(earlier.start, self.range.end), &operations)?;
+        // Other services may have ids in their names.
+        let services = candidates.iter().map(|group| group.operation.service.clone());
+        let of_services = AnalysisReader {
+            filter: reader.filter.clone().and(strings_filter(Column::service(), services)),
+            ..*reader
+        };
+        let first_starts =
+            query.first_starts(&of_services, TimeRange::new(earlier.start, self.range.end), &operations)?;
         let whole_range = TimeSteps::new(self.range, self.range.end.0);
         let weights = OperationWeights::read(reader, self.range, whole_range, &failed())?;
         for error_group in &mut candidates {
@@ -190,29 +206,6 @@ impl ErrorSummaryQuery {
     }
 }
 
-fn aggregate_failures(
-    reader: &AnalysisReader<'_>,
-    range: TimeRange,
-    steps: TimeSteps,
-) -> Result<AggregateGroups, QueryError> {
-    let exception = Column::Event {
-        field: EventField::Attr("exception.type".into()),
-        index: Some(0),
-    };
-    let aggregate_by = |message: Column| {
-        let mut by = SpanOperation::group_keys();
-        by.extend([group_by(exception.clone()), group_by(message), steps.group_key()]);
-        let [first, last] = [FunctionKind::Min, FunctionKind::Max].map(|end| field_function(end, SpanField::Start));
-        reader.aggregate(range, failed(), by, vec![count(None), first, last])
-    };
-    match aggregate_by(DerivedField::Error.column()) {
-        // Storage nodes of an earlier release have no derived fields. A query that is invalid for another reason fails
-        // again.
-        Err(QueryError::Invalid(_)) => aggregate_by(Column::Field(SpanField::StatusMessage)),
-        result => result,
-    }
-}
-
 /// Removes the exception type from the start of an error, because a group reports it separately.
 fn without_exception<'e>(error: &'e str, exception: &str) -> &'e str {
     match error.strip_prefix(exception) {
@@ -222,49 +215,37 @@ fn without_exception<'e>(error: &'e str, exception: &str) -> &'e str {
     }
 }
 
-/// Returns the operation, exception, message and time step of a group from [`aggregate_failures`].
-fn parse_group_key(groups: &AggregateGroups, group: usize, steps: TimeSteps) -> (SpanOperation, String, String, usize) {
-    let mut key = groups.key(group);
-    let operation = SpanOperation::from_group_key(&mut key);
-    let [exception, error] = [(); 2].map(|()| key.next().map(GroupKeyValue::text).unwrap_or_default().into_owned());
-    let message = without_exception(&error, &exception).to_owned();
-    (operation, exception, message, steps.index_of_key(key.next()))
-}
-
+/// Sets the example and the message of each group from its latest failure.
 fn find_examples(
     reader: &AnalysisReader<'_>,
     range: TimeRange,
-    error_groups: &mut [ErrorGroup],
+    grouping: FailureGrouping,
+    error_groups: &mut [(FailureKey, ErrorGroup)],
 ) -> Result<(), QueryError> {
-    let latest = |error_group: &ErrorGroup| {
-        between(SpanField::Start, error_group.last.0, error_group.last.0).and(error_group.operation.filter())
+    let latest = |(_, group): &(FailureKey, ErrorGroup)| {
+        between(SpanField::Start, group.last.0, group.last.0).and(group.operation.filter())
     };
-    let filter = failed().and(SpanFilter::any(error_groups.iter().map(latest).collect()));
-    let spans = reader.spans(range, filter, 100 * MAX_REPORTED_GROUPS)?;
-    for error_group in error_groups {
-        let mut matching = spans
-            .iter()
-            .filter(|span| span.start == error_group.last && error_group.operation.matches(span));
-        error_group.example = matching
-            .find(|span| {
-                let error = derived::error(*span).unwrap_or_default();
-                let errors = [error.as_str(), &*span.status_message];
-                errors
-                    .into_iter()
-                    .any(|error| without_exception(error, &error_group.exception) == error_group.message)
-            })
-            .map(|span| ExampleSpan {
-                trace: span.trace_id,
-                span: span.span_id,
-                start: span.start,
-            });
+    let filter = SpanFilter::any(error_groups.iter().map(latest).collect());
+    let failures = grouping.read(reader, range, &filter, 100 * MAX_REPORTED_GROUPS)?;
+    for (key, group) in error_groups {
+        let mut matching = failures.iter().filter(|failure| failure.span.start == group.last);
+        if let Some(failure) = matching.find(|failure| failure.key == *key) {
+            group.message = without_exception(&failure.error, &group.exception).to_owned();
+            group.example = Some(failure.span);
+        }
     }
     Ok(())
 }
 
 fn root_success_rate(reader: &AnalysisReader<'_>, range: TimeRange) -> Result<Proportion, QueryError> {
-    let found = reader.search(range, failed(), TraceOrder::Newest, MAX_CHECKED_TRACES)?;
-    let traces = id_filter(SpanField::TraceId, found.iter().map(|found| found.example.trace));
+    let newest = QueryShape::Ranking {
+        limit: MAX_CHECKED_TRACES,
+        order: TraceOrder::Newest,
+    };
+    let QueryResult::Traces { found, .. } = reader.query(range, failed(), newest)? else {
+        return Err(QueryError::unexpected());
+    };
+    let traces = id_filter(SpanField::TraceId, found.iter().map(|found| found.trace.trace_id));
     let roots = traces.and(SpanFilter::without_parent());
     let functions = vec![count(Some(!failed())), count(None)];
     // Group by trace, so that each trace counts once regardless of its weight.

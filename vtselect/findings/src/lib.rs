@@ -34,6 +34,7 @@ mod details;
 mod detector;
 mod errors;
 mod example_traces;
+mod failures;
 mod finding;
 mod first_seen;
 mod frequent_fields;

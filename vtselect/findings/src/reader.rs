@@ -1,7 +1,7 @@
 //! Storage queries for the analyses, restricted to the spans of one tenant that match a filter.
 
 use common_model::ids::{SpanId, TenantId, TraceId};
-use common_model::span::{Span, StatusCode};
+use common_model::span::Span;
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
 use common_plan::contract::{QueryContext, QueryError};
@@ -17,6 +17,8 @@ use vtselect_runner::query::trailing_zero_bits_regex;
 
 use super::SpanOperation;
 use super::weights::{MeanWeight, WeightKeys};
+
+pub(super) use common_plan::query::derived::failed_filter as failed;
 
 /// Reads the spans under analysis. Its methods block, so they must run on the query thread pool.
 pub struct AnalysisReader<'a> {
@@ -151,16 +153,28 @@ impl AnalysisReader<'_> {
         Ok(found.collect())
     }
 
-    /// Returns up to about `limit` matching spans, in any order.
-    pub(super) fn spans(&self, range: TimeRange, filter: SpanFilter, limit: usize) -> Result<Vec<Span>, QueryError> {
+    /// Returns up to about `limit` matching rows, in any order.
+    pub(super) fn rows(
+        &self,
+        range: TimeRange,
+        filter: SpanFilter,
+        projection: RowProjection,
+        limit: usize,
+    ) -> Result<Vec<ResultRowBatch>, QueryError> {
         let shape = QueryShape::Rows(RowsQuery {
-            projection: RowProjection::Spans,
+            projection,
             order: RowOrder::Any,
             limit: Some(limit),
         });
-        let QueryResult::Rows { parts, .. } = self.query(range, filter, shape)? else {
-            return Err(QueryError::unexpected());
-        };
+        match self.query(range, filter, shape)? {
+            QueryResult::Rows { parts, .. } => Ok(parts),
+            _ => Err(QueryError::unexpected()),
+        }
+    }
+
+    /// Returns up to about `limit` matching spans, in any order.
+    pub(super) fn spans(&self, range: TimeRange, filter: SpanFilter, limit: usize) -> Result<Vec<Span>, QueryError> {
+        let parts = self.rows(range, filter, RowProjection::Spans, limit)?;
         let spans = parts.into_iter().flat_map(|part| match part {
             ResultRowBatch::Spans(spans) => spans,
             ResultRowBatch::Columns(_) => Vec::new(),
@@ -217,11 +231,6 @@ pub(super) fn between(field: SpanField, min: u64, max: u64) -> SpanFilter {
 
 pub(super) fn starts_in(range: TimeRange) -> SpanFilter {
     between(SpanField::Start, range.start.0, range.end.0)
-}
-
-pub(super) fn failed() -> SpanFilter {
-    let error = StatusCode::ERROR.0.unsigned_abs().into();
-    between(SpanField::StatusCode, error, error)
 }
 
 pub(super) fn longer_than(nanos: u64) -> SpanFilter {

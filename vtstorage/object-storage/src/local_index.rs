@@ -72,13 +72,21 @@ impl LocalRunIndex {
 
     /// Reads a piece of the index of the run's object at position `number`. Does blocking I/O.
     pub(super) fn piece(&self, number: usize, object: &ObjectEntry, piece: ObjectPiece) -> Option<Bytes> {
+        let offset = piece.offset.checked_sub(object.index.offset)?;
+        let bytes = self.read(number, offset, usize::try_from(piece.bytes).ok()?)?;
+        remove_if_corrupt(&self.index_path(number), piece.verify(&object.name, bytes.into()))
+    }
+
+    /// Reads bytes at an offset within that index, without verifying them. Does blocking I/O.
+    pub(super) fn read(&self, number: usize, offset: u64, length: usize) -> Option<Vec<u8>> {
         let path = self.index_path(number);
         let file = File::open(&path).ok()?;
-        let offset = piece.offset.checked_sub(object.index.offset)?;
-        let mut bytes = vec![0; usize::try_from(piece.bytes).ok()?];
+        let mut bytes = vec![0; length];
         let read = file.read_exact_at(&mut bytes, offset);
-        let read = read.map_err(|error| directory_error(&path, &error));
-        remove_if_corrupt(&path, read.and_then(|()| piece.verify(&object.name, bytes.into())))
+        remove_if_corrupt(
+            &path,
+            read.map(|()| bytes).map_err(|error| directory_error(&path, &error)),
+        )
     }
 
     /// True if there is a local copy of this object's index. Does blocking I/O.

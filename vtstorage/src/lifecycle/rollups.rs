@@ -62,7 +62,7 @@ struct RollupJob {
 }
 
 /// This node's extent by role and kind, computed on first use.
-type PlannedExtents = [[OnceLock<Extent>; 2]; 3];
+type PlannedExtents = [[OnceLock<Extent>; RollupKind::ALL.len()]; 3];
 
 impl RollupJob {
     /// Reacts to an announcement or a switch of readers since the last round.
@@ -152,7 +152,7 @@ impl RollupSources for NodeRollupSources<'_> {
         let own_extent = || {
             let all = Extent::all(state.settings.slots);
             let mut plan = match kind {
-                RollupKind::Spans => plan_reads(state, &all, |_| true),
+                RollupKind::Spans | RollupKind::Errors => plan_reads(state, &all, |_| true),
                 RollupKind::Calls => plan_call_reads(state, &all),
             };
             plan.nodes.remove(&self.node).unwrap_or_else(|| all.without(&all))

@@ -32,6 +32,9 @@ pub enum MemoryConsumer {
     Deduplication,
     /// The caches of the local store.
     Caches,
+    /// What the local store keeps in memory about its blocks, services and rollups. It grows with the stored data, and
+    /// the caches make room for it.
+    Metadata,
     BucketCache,
     /// Queries, including the files that they parse and the responses that they render.
     Queries,
@@ -49,6 +52,7 @@ impl MemoryConsumer {
             Self::WriteBuffers => "write_buffers",
             Self::Deduplication => "deduplication",
             Self::Caches => "caches",
+            Self::Metadata => "metadata",
             Self::BucketCache => "bucket_cache",
             Self::Queries => "queries",
             Self::RollupBuilds => "rollup_builds",
@@ -105,6 +109,7 @@ impl MemoryBudget {
             MemoryConsumer::WriteBuffers => allowed / 16,
             MemoryConsumer::Deduplication => allowed / 24,
             MemoryConsumer::Caches => (spare / 4).max(allowed / 8),
+            MemoryConsumer::Metadata => allowed / 2,
             MemoryConsumer::BucketCache => (spare / 6).max(allowed / 16),
             MemoryConsumer::Queries => (spare / 5 * 3).max(allowed / 5),
         })

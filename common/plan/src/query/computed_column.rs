@@ -2,7 +2,7 @@
 //! so a store does not need to know what they mean.
 
 use super::compute::{ColumnAccess, any_expr_value, first_expr_value};
-use super::derived::DerivedField;
+use super::derived::{DerivedField, ErrorColumn};
 use super::eval::{ColumnValue, CompiledExpr};
 use super::{Column, EventField, SpanExpr, SpanField, trace_sample};
 use crate::contract::QueryError;
@@ -43,6 +43,8 @@ enum Evaluation {
     Derived(DerivedField),
     /// Like `Derived`. See [`trace_sample`].
     TraceHashRange,
+    /// The expression is only for nodes of earlier releases.
+    Error(ErrorColumn),
 }
 
 const FIRST_NUMBER_PREFIX: &str = "number/";
@@ -56,6 +58,8 @@ impl Evaluation {
             Self::EachEvent
         } else if name == trace_sample::COLUMN_NAME {
             Self::TraceHashRange
+        } else if let Some(column) = ErrorColumn::from_name(name) {
+            Self::Error(column)
         } else {
             DerivedField::from_name(name).map_or(Self::FirstValue, Self::Derived)
         }
@@ -88,6 +92,7 @@ impl ComputedColumn {
         let is_attribute = |column: &Column| matches!(column, Column::Attr { .. } | Column::Computed(_));
         let (attributes, other_columns) = match evaluation {
             Evaluation::Derived(field) => field.inputs(),
+            Evaluation::Error(_) => DerivedField::Error.inputs(),
             Evaluation::TraceHashRange => (vec![Column::Field(SpanField::TraceId)], Vec::new()),
             _ => inputs.into_iter().partition(is_attribute),
         };
@@ -110,6 +115,14 @@ impl ComputedColumn {
 
     pub fn name(&self) -> &str {
         &self.0.name
+    }
+
+    /// True if only a node that knows the derived fields can evaluate the column.
+    pub(crate) fn needs_derived_fields(&self) -> bool {
+        matches!(
+            self.0.evaluation,
+            Evaluation::Derived(_) | Evaluation::TraceHashRange | Evaluation::Error(_)
+        )
     }
 
     /// Returns a column with the same name, whose expression is derived from this one's.
@@ -145,6 +158,7 @@ impl ComputedColumn {
             Evaluation::FirstNumber => first_number(compiled, span),
             Evaluation::EachEvent => first_value_for_an_event(compiled, span),
             Evaluation::Derived(field) => field.value(span).map(AttrValue::from),
+            Evaluation::Error(column) => column.value(span),
             Evaluation::TraceHashRange => trace_sample::column_value(span).map(AttrValue::Int),
         }
     }

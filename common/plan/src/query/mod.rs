@@ -31,6 +31,7 @@ mod filter;
 pub mod graph;
 mod groups;
 pub mod natural_order;
+pub mod number_patterns;
 pub mod parts;
 mod plan;
 mod present;

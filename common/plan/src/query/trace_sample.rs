@@ -34,7 +34,7 @@ pub fn selected_ranges(column: &Column, predicate: &Predicate) -> Option<u32> {
     }
 }
 
-pub(crate) fn is_column(column: &Column) -> bool {
+fn is_column(column: &Column) -> bool {
     matches!(column, Column::Computed(column) if column.name() == COLUMN_NAME)
 }
 

@@ -2,9 +2,8 @@
 //! release that changes the encoding therefore adds a new schema next to the previous one, and each node is queried in
 //! the newest schema that both sides support.
 
-use crate::query::derived::DerivedField;
 use crate::query::scalar::{BucketSize, BucketSpec};
-use crate::query::{AggregateFunction, Column, FunctionKind, QueryPlan, QueryShape, SpanFilter, trace_sample};
+use crate::query::{AggregateFunction, Column, FunctionKind, QueryPlan, QueryShape, SpanFilter};
 
 /// A version of the encoding of plans and results. The encoding has neither field names nor field numbers, so changing
 /// any encoded type requires a new schema. Appending variants to an enum leaves the encoding of the existing ones
@@ -101,7 +100,7 @@ impl WireSchema {
     fn min_required_for_columns(mut plan: QueryPlan) -> Self {
         let mut required = Self::V1;
         plan.for_each_column_mut(&mut |column| {
-            if DerivedField::from_column(column).is_some() || trace_sample::is_column(column) {
+            if matches!(column, Column::Computed(column) if column.needs_derived_fields()) {
                 required = Self::V5;
             } else if matches!(column, Column::Computed(_)) {
                 required = required.max(Self::V3);
@@ -114,6 +113,8 @@ impl WireSchema {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::query::derived::DerivedField;
+    use crate::query::trace_sample;
     use crate::query::traces::SummariesQuery;
     use crate::query::{AggregateQuery, CompareOp, ComputedColumn, GroupKey, TraceOrder};
     use common_model::ids::TenantId;

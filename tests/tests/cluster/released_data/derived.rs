@@ -20,24 +20,30 @@ fn rows_from_rollups(server: &Server) -> Value {
     query_lines(server, 0, &format!("{QUERY}{COUNT_BY_NAME}&explain=1"))[0]["rows_from_rollups"].clone()
 }
 
-fn a_single_node_uses_the_derived_data(release: &Path) {
+fn a_single_node_uses_or_rebuilds_the_derived_data(release: &Path) {
     let data = unpack(&release.join(format!("{FIXTURE}.tar.zst")));
     let server = ServerOptions::default()
         .data_dir(data.path())
         .flag(LONG_RETENTION)
+        .flag("--rollups.minSpans=1")
+        .flag("--rollups.delay=0")
         .start();
-    // Small blocks wait 30 seconds for a new filter, so the first report is about the stored ones.
-    let pending_blocks = eventually(|| {
-        server
-            .metric("vt_group_filter_pending_blocks")
-            .ok_or_else(|| server.log())
+    let responses = release.join(format!("{FIXTURE}.json.zst"));
+    check_responses(&server, &responses);
+    // Filters and rollups of an earlier format are rebuilt.
+    eventually(|| {
+        ensure(
+            server.metric("vt_group_filter_pending_blocks") == Some(0.0),
+            server.log(),
+        )?;
+        ensure(
+            rows_from_rollups(&server) == BLOCK_SIZES.iter().sum::<u64>(),
+            server.log(),
+        )
     });
-    assert_eq!(pending_blocks, 0.0, "{}", server.log());
-    // The partition is too small to get new rollups.
-    assert_eq!(rows_from_rollups(&server), BLOCK_SIZES.iter().sum::<u64>());
-    check_responses(&server, &release.join(format!("{FIXTURE}.json.zst")));
+    check_responses(&server, &responses);
 }
-test_releases_since!(v0_5_0, a_single_node_uses_the_derived_data);
+test_releases_since!(v0_5_0, a_single_node_uses_or_rebuilds_the_derived_data);
 
 /// Returns a request whose span name and attribute values occur in no other block.
 fn block_request(block: u64, span_count: u64) -> Value {

@@ -1,6 +1,6 @@
-//! Rollups that a release has built for a local and a cold partition. The current build uses them, except those of
-//! 0.4.0. These do not record their sampling rules, so it replaces them, and gives the same responses before and after
-//! that. Only quantiles may differ, by up to 1 %.
+//! Rollups that a release has built for a local and a cold partition. The current build uses them, unless they have an
+//! earlier format. It then replaces them, and gives the same responses before and after that. Only quantiles may
+//! differ, by up to 1 %.
 
 use super::deployment::{Deployment, StartOptions, Topology, ensure, eventually};
 use super::lifecycle::{FULL_IN_BUCKET, RecordingDay, WRITABLE, compare, move_to_bucket, try_query};
@@ -20,7 +20,7 @@ const AGES: [u32; 2] = [FULL_IN_BUCKET, WRITABLE];
 const TRACES: u64 = 120;
 
 /// The folders of the releases whose rollups the current build replaces.
-const RELEASES_WITH_OBSOLETE_ROLLUPS: [&str; 1] = ["5fe604ee"];
+const RELEASES_WITH_OBSOLETE_ROLLUPS: [&str; 2] = ["5fe604ee", "ba235f1a"];
 
 const SPAN_METRICS: &str = r#"* | stats by (_time:1h, "resource_attr:service.name", name, kind, status_code) count(),
     sum(duration), min(duration), max(duration), quantile(0.9, duration)"#;

@@ -299,7 +299,6 @@ fn errors_without_a_status_message_have_their_exception_or_status_code() {
     let query = ErrorSummaryQuery {
         range: last_hour(),
         step: 120_000_000_000,
-        pattern: |message| message.replace(char::is_numeric, ""),
     };
     let found = with_reader(&spans, |reader| summarize_errors(reader, &query));
     let groups: Vec<_> = found
@@ -329,7 +328,6 @@ fn errors_differing_only_in_numbers_form_one_new_group_with_an_example() {
     let query = ErrorSummaryQuery {
         range: last_hour(),
         step: 120_000_000_000,
-        pattern: |message| message.replace(char::is_numeric, ""),
     };
     let found = with_reader(&spans, |reader| summarize_errors(reader, &query));
     let (first, others) = found.groups.split_first().unwrap();
@@ -349,4 +347,43 @@ fn errors_differing_only_in_numbers_form_one_new_group_with_an_example() {
         "{:?}",
         found.succeeded
     );
+}
+
+#[test]
+fn errors_with_ids_are_grouped_more_coarsely_if_memory_is_short() {
+    let word = |number: u64| {
+        number
+            .to_string()
+            .bytes()
+            .map(|digit| char::from(digit - b'0' + b'n'))
+            .collect::<String>()
+    };
+    for (has_id_in_name, has_id_in_message) in [(true, false), (false, true), (true, true)] {
+        let span = |number: u64| Span {
+            trace_id: common_model::ids::TraceId(u128::from(number).to_be_bytes()),
+            span_id: common_model::ids::SpanId([1; 8]),
+            name: format!("GET /{}", number * u64::from(has_id_in_name)).into(),
+            start: timestamp_at(END - MINUTE),
+            status_code: common_model::span::StatusCode::ERROR,
+            status_message: format!("no user {}", word(number * u64::from(has_id_in_message))).into(),
+            ..Span::default()
+        };
+        let spans: Vec<Span> = (1..=2_000).map(span).collect();
+        let reader = AnalysisReader {
+            execute: &|plan: QueryPlan| evaluate_plan(&plan, &spans, &QueryContext::unlimited()),
+            context: &QueryContext::new(Duration::from_secs(3600), 100 << 10),
+            tenant: TenantId::default(),
+            filter: SpanFilter::All,
+        };
+        let query = ErrorSummaryQuery {
+            range: last_hour(),
+            step: 120_000_000_000,
+        };
+        let found = summarize_errors(&reader, &query).unwrap();
+        assert_eq!((found.total_groups, found.spans), (1, 2_000));
+        let group = &found.groups[0];
+        assert_eq!(group.operation.name.is_none(), has_id_in_name);
+        assert_eq!(group.message_varies, has_id_in_message);
+        assert!(group.example.is_some() && group.message.starts_with("no user"));
+    }
 }

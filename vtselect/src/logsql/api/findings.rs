@@ -26,7 +26,6 @@ use vtselect_findings::trace::TraceReader;
 use vtselect_findings::{AnalysisReader, AnomalySymptom, DetectionDepth, ErrorSummaryQuery, TimeBreakdownQuery};
 use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::ExecError;
-use vtselect_logsql::exec::pipes::collapse_numbers;
 use vtselect_runner::http::ResponseWriter;
 use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
 
@@ -281,7 +280,6 @@ pub(super) async fn errors(State(api): State<Arc<LogsqlApi>>, request: Request) 
         let query = ErrorSummaryQuery {
             range,
             step: range.end.0.saturating_sub(range.start.0).div_ceil(ERROR_COUNT_STEPS),
-            pattern: |message| collapse_numbers(message).into_owned(),
         };
         let found = vtselect_findings::summarize_errors(reader, &query)?;
         Ok(ErrorGroupsResponse::from(&found))

@@ -227,7 +227,7 @@ struct ErrorGroupJson {
     exception: String,
     /// The `derived:error` of the latest failure, without the exception type.
     message: String,
-    /// True if other failures in the group have different numbers in the message.
+    /// True if other failures in the group have a different message. Unless there are too many groups, only numbers differ.
     varies: bool,
     spans: u64,
     /// Time of the first failure, in Unix nanoseconds.

@@ -21,7 +21,6 @@ use vtselect_findings::{
     AnomalyFinding, AnomalyReport, AnomalySymptom, CorrelatedValues, DetectionDepth, ErrorGroup, ErrorSummary,
     ErrorSummaryQuery,
 };
-use vtselect_logsql::exec::pipes::collapse_numbers;
 use vtselect_runner::query::ResultKind;
 
 pub(in crate::mcp) static TOOL: McpTool = McpTool {
@@ -70,7 +69,6 @@ fn run(call: &McpToolCall) -> ToolResult {
     let query = ErrorSummaryQuery {
         range,
         step: range.end.0 - range.start.0,
-        pattern: |message| collapse_numbers(message).into_owned(),
     };
     let errors =
         ignore_over_budget(call.run_analysis(&filter, |reader| vtselect_findings::summarize_errors(reader, &query)))?;

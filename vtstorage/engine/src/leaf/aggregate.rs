@@ -62,10 +62,10 @@ pub(super) fn aggregate(
     aggregation: Arc<PreparedAggregation>,
 ) -> Result<(AggregateGroups, usize), StorageError> {
     let mut initial = GroupAccumulator::new(&aggregation);
-    let mut blocks = query.candidate_blocks()?;
-    let coverage = rollup::add_rollups(query, rollup::plan_for_spans(query, &aggregation.query), &mut initial)?;
-    blocks.retain(|block| coverage.needs_scan(block));
-    blocks = query.retain_matching(blocks)?;
+    let plan = rollup::plan_for_spans(query, &aggregation.query)
+        .or_else(|| rollup::plan_for_errors(query, &aggregation.query));
+    let (blocks, coverage) = rollup::add_rollups(query, plan, &mut initial)?;
+    let mut blocks = query.retain_matching(blocks)?;
     if query.context.enough_groups().is_some() {
         blocks.sort_by_key(|block| block.summary.max_start);
     }

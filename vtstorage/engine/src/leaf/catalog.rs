@@ -46,8 +46,10 @@ fn operations(
     let mut all = BTreeSet::new();
     let matches_kind = |k: i32| kind.is_none_or(|kind| kind.0 == k);
     for partition in query.view.partitions() {
-        let names = partition.catalog.names(query.tenant(), service).into_iter();
-        let names = names.filter(|(name, _)| matches_kind(name.kind));
+        maybe_yield()?;
+        let names = partition.catalog.names(query.tenant(), service);
+        let names = names.or_else(|error| query.tolerate_unreadable(error).map(|()| Vec::new()))?;
+        let names = names.into_iter().filter(|(name, _)| matches_kind(name.kind));
         all.extend(names.map(|(name, _)| ServiceOperation {
             name: name.name,
             kind: SpanKind(name.kind),

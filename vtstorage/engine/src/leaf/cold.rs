@@ -1,5 +1,6 @@
 //! Adds cold partitions, which are in object storage, to a query's view.
 
+use super::filter::TokenCondition;
 use super::query::{LeafQuery, TraceIndex};
 use crate::store::StoreView;
 use common_model::date::Date;
@@ -86,6 +87,10 @@ impl TraceIndex for TieredTraceIndex {
 
     fn resources(&self) -> Arc<ResourceCache> {
         self.local.resources()
+    }
+
+    fn cold_block_may_match(&self, block: &StoredBlock, condition: &Arc<TokenCondition>) -> bool {
+        self.cold.cold_block_may_match(block, condition)
     }
 
     fn report_unreadable(&self, block: &StoredBlock, error: &StorageError) {

@@ -59,6 +59,35 @@ pub(super) fn for_each(
     }
 }
 
+/// Each batch of [`for_each_in_order`] is this many times as large as the previous one.
+const BATCH_GROWTH_FACTOR: usize = 16;
+
+/// Like [`for_each`], for items of which usually only the first few are needed. They are taken in growing batches. The
+/// first item runs alone, because its result often makes the others unnecessary.
+pub(super) fn for_each_in_order<I: Send + Sync + 'static>(
+    pool: &QueryThreadPool,
+    mut items: impl Iterator<Item = I>,
+    work: impl Fn(&I) -> Result<ControlFlow<()>, StorageError> + Send + Sync + 'static,
+) -> Result<(), StorageError> {
+    let shared = Arc::new((work, AtomicBool::new(false)));
+    let mut batch_size: usize = 1;
+    while !shared.1.load(Ordering::Relaxed) {
+        let batch: Vec<I> = items.by_ref().take(batch_size).collect();
+        if batch.is_empty() {
+            break;
+        }
+        let shared = shared.clone();
+        for_each(pool, pool.threads(), batch.len(), move |index| {
+            let (work, is_done) = &*shared;
+            let flow = work(&batch[index])?;
+            is_done.fetch_or(flow.is_break(), Ordering::Relaxed);
+            Ok(flow)
+        })?;
+        batch_size = batch_size.saturating_mul(BATCH_GROWTH_FACTOR);
+    }
+    Ok(())
+}
+
 /// Applies `work` to all items on the threads of the query's pool. The results are in the order of the items.
 pub(super) fn map_in_parallel<I: Send + 'static, T: Send + 'static>(
     query: &LeafQuery,

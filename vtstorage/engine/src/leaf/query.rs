@@ -1,7 +1,7 @@
 //! The state of one running query: its plan, its view of the store and its limits.
 
 use super::extent::ExtentFilter;
-use super::filter::{FieldBound, RowFilter};
+use super::filter::{FieldBound, RowFilter, TokenCondition};
 use super::group_filters::GroupFilterProbe;
 use super::hidden::HiddenRowFilter;
 use super::weights;
@@ -11,8 +11,9 @@ use common_model::ids::{Epoch, TenantId};
 use common_model::otlp::ResourceCache;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{QueryContext, QueryError};
-use common_plan::query::{QueryPlan, ScanStats, SpanField};
+use common_plan::query::{QueryPlan, ScanStats, SpanField, TraceOrder};
 use common_plan::schedule::{QueryThreadPool, maybe_yield, with_memory_scope};
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -51,6 +52,11 @@ pub trait TraceIndex: Send + Sync + 'static {
     /// Returns the cache of resources decoded by earlier queries.
     fn resources(&self) -> Arc<ResourceCache> {
         Arc::default()
+    }
+
+    /// Returns false only if the group filter of a block in object storage rules it out.
+    fn cold_block_may_match(&self, _block: &StoredBlock, _condition: &Arc<TokenCondition>) -> bool {
+        true
     }
 
     /// Reports that a block could not be read.
@@ -235,44 +241,77 @@ impl LeafQuery {
             .filter(move |head| range.overlaps(UnixNanos(head.min_start), UnixNanos(head.max_start)))
     }
 
-    /// Returns the blocks that may contain matching spans of the plan's tenant in its time range and the extent.
+    /// Returns the blocks that may contain matching spans of the plan's tenant in its time range and the extent,
+    /// ordered by day and id.
     pub(super) fn candidate_blocks(&self) -> Result<Vec<Arc<StoredBlock>>, StorageError> {
+        let mut blocks: Vec<_> = self.candidate_blocks_newest_first()?.collect();
+        blocks.sort_by_cached_key(|block| (block.day, block.id));
+        Ok(blocks)
+    }
+
+    /// Returns the [candidate blocks](Self::candidate_blocks) by descending latest start or longest duration. A search
+    /// for the newest spans that ends early does not pay for the older blocks.
+    pub(super) fn candidate_blocks_in(
+        &self,
+        order: TraceOrder,
+    ) -> Result<Box<dyn Iterator<Item = Arc<StoredBlock>> + '_>, StorageError> {
+        let newest_first = self.candidate_blocks_newest_first()?;
+        if order == TraceOrder::Newest {
+            return Ok(Box::new(newest_first));
+        }
+        let mut blocks: Vec<_> = newest_first.collect();
+        blocks.sort_by_cached_key(|block| Reverse(block.summary.max_duration));
+        Ok(Box::new(blocks.into_iter()))
+    }
+
+    fn candidate_blocks_newest_first(&self) -> Result<impl Iterator<Item = Arc<StoredBlock>> + '_, StorageError> {
         let tenant = self.plan.tenant;
         let range = self.plan.range;
-        let mut blocks = match self.filter.required_traces() {
-            Some(traces) => {
+        let blocks: Box<dyn Iterator<Item = Arc<StoredBlock>>> = match self.filter.required_traces() {
+            Some(traces) if traces.len() <= self.max_useful_lookups() => {
                 let hashes: Vec<u64> = traces.iter().map(|trace| trace.hash()).collect();
-                let mut blocks = self.index.blocks_of_traces(&self.view, tenant, &hashes)?.concat();
-                blocks.sort_by_key(|block| (block.day, block.id));
+                let mut blocks = self
+                    .index
+                    .blocks_of_traces_within(&self.view, tenant, &hashes, range)?
+                    .concat();
+                blocks.sort_by_key(|block| (Reverse(block.summary.max_start), block.id));
                 blocks.dedup_by_key(|block| (block.day, block.id));
-                blocks
+                self.record_blocks_considered(blocks.len());
+                Box::new(blocks.into_iter())
             }
-            None => self
-                .view
-                .partitions_within(range)
-                .flat_map(|partition| &partition.blocks)
-                .cloned()
-                .collect(),
+            _ => {
+                self.record_blocks_considered(self.blocks_in_partitions());
+                Box::new(self.view.blocks_newest_first(tenant, range).cloned())
+            }
         };
-        self.counters
-            .blocks_considered
-            .fetch_add(blocks.len() as u64, Ordering::Relaxed);
-        let min_end = self.filter.min_end();
-        blocks.retain(|block| {
-            let block = &block.summary;
-            range.overlaps(UnixNanos(block.min_start), UnixNanos(block.max_start))
-                && block.max_start.saturating_add(block.max_duration) >= min_end
-                && block.tenants.binary_search(&tenant).is_ok()
-                && self.has_epoch(block.epoch)
-        });
-        Ok(blocks)
+        Ok(blocks.filter(|block| self.is_candidate(block)))
+    }
+
+    /// Returns the number of blocks in the partitions of the time range.
+    fn blocks_in_partitions(&self) -> usize {
+        let partitions = self.view.partitions_within(self.plan.range);
+        partitions.map(|partition| partition.blocks.len()).sum()
+    }
+
+    /// Returns the number of traces that cost as much to look up in the index as to search for in all blocks.
+    fn max_useful_lookups(&self) -> usize {
+        self.blocks_in_partitions().max(1) * self.index.lookups_per_block_scan()
+    }
+
+    /// True unless the summary of a block rules it out.
+    pub(super) fn is_candidate(&self, block: &StoredBlock) -> bool {
+        let starts = block.summary.starts();
+        self.plan.range.overlaps(starts.start, starts.end)
+            && self.has_tenant_rows(block)
+            && self.has_epoch(block.epoch())
+            && self.filter.may_match_summary(&block.summary)
     }
 
     /// Returns false only if no row of the block matches the filter. Does not open the block.
     pub(super) fn may_match(&self, block: &StoredBlock) -> bool {
         self.group_filters
             .as_ref()
-            .is_none_or(|filters| filters.may_match(block))
+            .is_none_or(|filters| filters.may_match(block, &*self.index))
     }
 
     /// Returns the `blocks` that [may match](Self::may_match). A scan that can end early should instead check each
@@ -301,17 +340,9 @@ impl LeafQuery {
     pub(super) fn blocks_near(&self, distance: Duration) -> Vec<Arc<StoredBlock>> {
         let TimeRange { start, end } = self.plan.range;
         let range = TimeRange::new(start.saturating_sub(distance), end.saturating_add(distance));
-        let blocks = self
-            .view
-            .partitions_within(range)
-            .flat_map(|partition| &partition.blocks);
-        let is_near = |block: &&Arc<StoredBlock>| {
-            let summary = &block.summary;
-            range.overlaps(UnixNanos(summary.min_start), UnixNanos(summary.max_start))
-                && summary.tenants.binary_search(&self.plan.tenant).is_ok()
-                && self.has_epoch(summary.epoch)
-        };
-        blocks.filter(is_near).cloned().collect()
+        let mut blocks = self.view.blocks_overlapping(self.plan.tenant, range);
+        blocks.retain(|block| self.has_epoch(block.epoch()));
+        blocks
     }
 
     /// Returns the rows of a head batch that are in the extent and not superseded.
@@ -392,19 +423,27 @@ impl LeafQuery {
         outcome.or_else(|e| self.skip_unreadable(block, e))
     }
 
+    /// Records that the result lacks unreadable data. Fails if that is not allowed, or if `error` is of another kind.
+    pub(super) fn tolerate_unreadable(&self, error: StorageError) -> Result<(), StorageError> {
+        match &self.corruption_policy {
+            _ if !error.is_unreadable_data() => return Err(error),
+            CorruptionPolicy::Fail => return Err(error),
+            CorruptionPolicy::SkipAndFlag(corruption) => corruption.set(),
+            CorruptionPolicy::Partial => mark_partial_or_fail(&self.context)?,
+        }
+        Ok(())
+    }
+
     fn skip_unreadable<T: Default>(&self, block: &StoredBlock, error: StorageError) -> Result<T, StorageError> {
         if !error.is_unreadable_data() {
             return Err(error);
         }
         self.index.report_unreadable(block, &error);
-        match &self.corruption_policy {
-            CorruptionPolicy::Fail => return Err(error),
-            CorruptionPolicy::SkipAndFlag(corruption) => corruption.set(),
-            CorruptionPolicy::Partial => mark_partial_or_fail(&self.context)?,
-        }
+        let message = error.to_string();
+        self.tolerate_unreadable(error)?;
         metrics::counter!("vt_unreadable_blocks_total").increment(1);
         tracing::error!(
-            error = %error,
+            error = %message,
             day = %block.day,
             block = block.id.0,
             "cannot read a block; the query result omits its spans"
@@ -465,6 +504,12 @@ impl LeafQuery {
             None => rows.tenant_rows(self.plan.tenant).len() as u64,
         };
         self.counters.rows_scanned.fetch_add(rows, Ordering::Relaxed);
+    }
+
+    pub(super) fn record_blocks_considered(&self, count: usize) {
+        self.counters
+            .blocks_considered
+            .fetch_add(count as u64, Ordering::Relaxed);
     }
 
     pub(super) fn record_block_scanned(&self) {

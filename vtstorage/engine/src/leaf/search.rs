@@ -1,5 +1,6 @@
-//! Finds the newest or slowest traces that have a matching span. Blocks are scanned newest first. Each result raises
-//! the threshold for the remaining blocks, and the scan ends when no older block can change the result.
+//! Finds the newest or slowest traces that have a matching span. Blocks are scanned in the order of their
+//! latest start or longest duration. Each result raises the threshold for the remaining blocks, and the scan ends when
+//! none of them can change the result.
 
 use super::fanout;
 use super::filter::FieldBound;
@@ -84,18 +85,16 @@ pub(super) fn search_with(query: &Arc<LeafQuery>, spec: &TraceSearchSpec) -> Res
     let mut heads: Vec<&HeadBatch> = query.candidate_heads().collect();
     heads.sort_by_key(|head| std::cmp::Reverse(head.max_start));
     for head in heads {
-        if can_stop(&state.top, order, head.max_start) {
+        if order == TraceOrder::Newest && can_stop(&state.top, head.max_start) {
             break;
         }
         let found = top_traces_in_source(query, &mut query.head_rows(head)?, spec, state.top.threshold())?;
         state.add(query, found.unwrap_or_default())?;
     }
-    let mut blocks = query.candidate_blocks()?;
-    blocks.sort_by_key(|block| std::cmp::Reverse(block.summary.max_start));
     let TopTracesState {
         top,
         reserved_bytes: reserved,
-    } = search_blocks(query, blocks, spec, state)?;
+    } = search_blocks(query, spec, state)?;
     // From here on, the caller reserves memory for the traces.
     query.context.release(reserved);
     Ok(top.into_sorted())
@@ -103,45 +102,38 @@ pub(super) fn search_with(query: &Arc<LeafQuery>, spec: &TraceSearchSpec) -> Res
 
 fn search_blocks(
     query: &Arc<LeafQuery>,
-    blocks: Vec<Arc<StoredBlock>>,
     spec: &TraceSearchSpec,
     state: TopTracesState,
 ) -> Result<TopTracesState, StorageError> {
     let scan = Arc::new(TraceSearchScan {
         query: query.clone(),
-        blocks,
         spec: spec.clone(),
         state: Mutex::new(state),
     });
-    // The newest block usually contains the entire result, so it is scanned before any helper thread starts.
-    if !scan.blocks.is_empty() && scan.scan_block(0)?.is_continue() {
-        let shared = scan.clone();
-        let remaining_blocks = scan.blocks.len() - 1;
-        fanout::for_each(&query.pool, query.pool.threads(), remaining_blocks, move |index| {
-            shared.scan_block(index + 1)
-        })?;
-    }
+    let shared = scan.clone();
+    let blocks = query.candidate_blocks_in(spec.order)?;
+    fanout::for_each_in_order(&query.pool, blocks, move |block| shared.scan_block(block))?;
     let state = std::mem::replace(&mut *scan.state.lock(), TopTracesState::new(0));
     Ok(state)
 }
 
-/// Shared state of the threads that search blocks, newest first.
+/// Shared state of the threads that search blocks.
 struct TraceSearchScan {
     query: Arc<LeafQuery>,
-    blocks: Vec<Arc<StoredBlock>>,
     spec: TraceSearchSpec,
     state: Mutex<TopTracesState>,
 }
 
 impl TraceSearchScan {
-    /// Adds the top traces of the block at `index`. Breaks if neither it nor any later block can contribute.
-    fn scan_block(&self, index: usize) -> Result<ControlFlow<()>, StorageError> {
-        let Some(block) = self.blocks.get(index) else {
-            return Ok(ControlFlow::Break(()));
+    /// Adds the top traces of a block. Breaks if neither it nor any later block can contribute.
+    fn scan_block(&self, block: &StoredBlock) -> Result<ControlFlow<()>, StorageError> {
+        let max_rank = match self.spec.order {
+            TraceOrder::Newest => block.summary.max_start,
+            TraceOrder::Slowest => block.summary.max_duration,
         };
         let threshold = {
             let state = self.state.lock();
-            if can_stop(&state.top, self.spec.order, block.summary.max_start) {
+            if can_stop(&state.top, max_rank) {
                 return Ok(ControlFlow::Break(()));
             }
             state.top.threshold()
@@ -161,9 +153,9 @@ impl TraceSearchScan {
     }
 }
 
-/// True if the search is complete: no span that starts at or before `max_start` can enter `top`.
-fn can_stop(top: &TopTraces, order: TraceOrder, max_start: u64) -> bool {
-    order == TraceOrder::Newest && top.threshold().is_some_and(|min_rank| min_rank > max_start)
+/// True if no span with at most this rank can enter `top`.
+fn can_stop(top: &TopTraces, max_rank: u64) -> bool {
+    top.threshold().is_some_and(|min_rank| min_rank > max_rank)
 }
 
 /// Returns the top traces of a block or head batch with their ranks, or `None` if statistics rule out the source.

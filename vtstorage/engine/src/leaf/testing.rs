@@ -105,7 +105,18 @@ pub(crate) fn blocks(
     (blocks, catalog)
 }
 
-const STRINGS: [&str; 9] = ["", "a", "ab", "aba", "shop", "500", "0.5", "true", "/api/orders/17"];
+const STRINGS: [&str; 10] = [
+    "",
+    "a",
+    "ab",
+    "aba",
+    "a shop.500",
+    "shop",
+    "500",
+    "0.5",
+    "true",
+    "/api/orders/17",
+];
 const KEYS: [&str; 4] = ["k", "code", "service.name", "http.route"];
 
 fn text() -> impl Strategy<Value = Arc<str>> {

@@ -21,9 +21,6 @@ use vtstorage_format::block::{BlockId, StoredBlock};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Limits the CPU usage after an upgrade, when no block has a filter.
-const MAX_BLOCKS_PER_ROUND: usize = 64;
-
 /// Filters of this level are not merged.
 const LAST_LEVEL: u8 = 2;
 
@@ -43,12 +40,15 @@ struct BuildPolicy {
     delay: Duration,
     /// The number of filters that are merged.
     merge_width: usize,
+    /// Limits the CPU usage after an upgrade, when no block has a filter.
+    max_round_time: Duration,
 }
 
 const POLICY: BuildPolicy = BuildPolicy {
     min_large_weight: BLOCK_ROWS / 2,
     delay: Duration::from_secs(30),
     merge_width: 8,
+    max_round_time: ROUND_INTERVAL,
 };
 
 #[derive(Debug)]
@@ -62,8 +62,14 @@ enum Coverage {
 /// The state of one round over all partitions.
 struct Round<'p> {
     policy: &'p BuildPolicy,
-    allowed_blocks: usize,
+    started: Instant,
     pending_blocks: usize,
+}
+
+impl Round<'_> {
+    fn has_time(&self) -> bool {
+        self.started.elapsed() < self.policy.max_round_time
+    }
 }
 
 /// Builds and deletes group filters. It holds no view while it reads, so it never delays the deletion of a block.
@@ -107,6 +113,7 @@ impl FilterBuilder {
             min_large_weight: 0,
             delay: Duration::ZERO,
             merge_width: 2,
+            max_round_time: Duration::MAX,
         };
         assert_eq!(self.run_round(&policy), 0);
     }
@@ -120,7 +127,7 @@ impl FilterBuilder {
         self.blocks.group_filters().retain_days(exists);
         let mut round = Round {
             policy,
-            allowed_blocks: MAX_BLOCKS_PER_ROUND,
+            started: Instant::now(),
             pending_blocks: 0,
         };
         for &day in days.iter().rev().take_while(|_| !self.signal.is_stopped()) {
@@ -159,14 +166,12 @@ impl FilterBuilder {
         for (block, weight) in uncovered {
             let is_large = weight >= round.policy.min_large_weight;
             let is_due = is_overdue || (is_large && Some(block) > filters.newest_block());
-            let may_start = can_build && round.allowed_blocks > 0 && !self.signal.is_stopped();
-            if is_due && may_start && self.cover_block(day, block, is_large, round.policy) {
-                round.allowed_blocks -= 1;
-            } else {
+            let may_start = can_build && round.has_time() && !self.signal.is_stopped();
+            if !(is_due && may_start && self.cover_block(day, block, is_large, round.policy)) {
                 round.pending_blocks += 1;
             }
         }
-        let restarts_delay = is_overdue && round.allowed_blocks > 0;
+        let restarts_delay = is_overdue && round.has_time();
         *state = Coverage::Incomplete(if restarts_delay { Instant::now() } else { since });
         Ok(())
     }
@@ -194,7 +199,7 @@ impl FilterBuilder {
             .filter(is_obsolete)
             .map(|stored| stored.id)
             .collect();
-        if (obsolete.is_empty() && !filters.has_unreadable_records()) || !self.can_write(day) {
+        if (obsolete.is_empty() && !filters.has_unreadable_records) || !self.can_write(day) {
             return Ok(());
         }
         let _commit = self.blocks.lock_commit();

@@ -86,19 +86,22 @@ pub(crate) use digest_records::{DigestGroup, DigestRecord, DigestRecords};
 pub use disk::catalog::{PartitionCatalog, SeenInterval, SpanName};
 pub use disk::corruption_record::CorruptPart;
 pub use disk::directory::lock_directory;
-pub(crate) use disk::group_filters::{GroupFilterStore, PartitionFilters, StoredFilter};
+pub(crate) use disk::group_filters::{GroupFilterStore, PartitionFilters};
 pub use disk::salvage::{SalvageError, salvage_metadata, salvage_store};
 pub use engine::{CheckpointContents, Engine, ObsoleteBlocks};
 pub use hints::{Hint, HintPin, HintStore};
 pub use maintenance::gauges::EngineStats;
 pub use maintenance::settings::mark_restored;
+pub use memory::block_list::BlockList;
 pub(crate) use memory::readers::HeadReaderGuard;
 pub use memory::view::{HeadBatch, PartitionView, StoreView};
 pub use policy::limits::PendingLimitDetails;
 pub(crate) use policy::merge_plan::BLOCK_ROWS;
 pub use policy::variants::VariantSelector;
 pub use rewrite::{DiscardCursor, DiscardProgress, DiscardStep};
-pub(crate) use rollups::{BuildTicket, Rollup, RollupFile, RollupIndex, RollupStore};
+pub(crate) use rollups::{
+    BuildTicket, Rollup, RollupFile, RollupIndex, RollupNode, RollupStore, RollupTree, RollupTreeKey,
+};
 pub use setup::cache_size::{CacheSize, CacheSizeError};
 pub use setup::config::{StorageConfig, WalSync};
 pub use setup::disk_space::DiskSpace;

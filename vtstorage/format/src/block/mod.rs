@@ -37,6 +37,7 @@ pub use read::{BlockParentIndex, BlockRows, RowKey, TraceRows};
 pub use slot_rows::SlotRowSelection;
 pub use stored::{BlockLocation, BlockSummary, StoredBlock};
 pub use usage::{BlockUsage, GroupedUsage, SpanUsage};
+pub use usage_cache::GroupUsage;
 pub use usage_items::{UsageCategory, stream_column_hashes};
 pub use write::{encode, encode_excluding};
 

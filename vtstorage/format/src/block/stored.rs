@@ -1,13 +1,15 @@
 //! The representation of a block in a view. Only the summary that queries need for pruning stays in memory. The header
 //! is loaded when the block is opened, and is cached separately up to a size limit.
 
+use super::usage_cache::GroupUsage;
 use crate::block::pages::cache::{PageCacheEntry, PageCacheKey};
-use crate::block::usage::SpanUsage;
 use crate::block::usage_items::column_bytes;
 use crate::block::{Block, BlockHeader, BlockId, ChunkSource};
 use crate::rows::SupersededRows;
 use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
+use common_model::time::{TimeRange, UnixNanos};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::any::Any;
 use std::fmt;
@@ -28,8 +30,8 @@ pub struct BlockSummary {
     pub max_duration: u64,
     /// Decoded size of the strings that are stored in the text pool.
     pub pooled_bytes: u64,
-    /// The tenants that have rows in the block, in ascending order.
-    pub tenants: Box<[TenantId]>,
+    /// The tenants that have rows in the block, in ascending order. Blocks with the same tenants may share the list.
+    pub tenants: Arc<[TenantId]>,
     /// The row count of each tenant in `tenants`.
     pub tenant_rows: Box<[u32]>,
 }
@@ -59,14 +61,21 @@ impl BlockSummary {
             .unwrap_or_default()
     }
 
-    /// Memory usage in bytes.
-    pub fn memory_bytes(&self) -> usize {
-        size_of::<Self>() + size_of_val::<[TenantId]>(&self.tenants) + size_of_val::<[u32]>(&self.tenant_rows)
+    /// Uses the list of tenants of `other` if it is equal, which saves most of the memory of a block with many tenants.
+    pub fn share_tenants(&mut self, other: &Self) {
+        if self.tenants == other.tenants {
+            self.tenants = other.tenants.clone();
+        }
+    }
+
+    /// Returns the range from the earliest to the latest start.
+    pub fn starts(&self) -> TimeRange {
+        TimeRange::new(UnixNanos(self.min_start), UnixNanos(self.max_start))
     }
 }
 
 /// Where a block is stored.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum BlockLocation {
     Local(BlockId),
     /// In object storage. The id of such a block is valid only within one process.
@@ -95,7 +104,8 @@ pub struct StoredBlock {
     chunks: Arc<dyn ChunkSource>,
     /// Set if the stored header is about to be deleted, or was never stored.
     pinned_header: OnceLock<Arc<BlockHeader>>,
-    pub(super) tenant_usage: OnceLock<Box<[SpanUsage]>>,
+    /// The usage of a group of blocks that starts with this one.
+    pub(super) group_usage: Mutex<Option<Arc<GroupUsage>>>,
 }
 
 impl fmt::Debug for StoredBlock {
@@ -123,7 +133,7 @@ impl StoredBlock {
             superseded: Arc::default(),
             chunks,
             pinned_header: OnceLock::new(),
-            tenant_usage: OnceLock::new(),
+            group_usage: Mutex::default(),
         }
     }
 

@@ -2,7 +2,9 @@
 
 use super::pages::cache::{PageCacheEntry, PageCacheKey};
 use super::usage::{BlockUsage, GroupedUsage, SpanUsage};
-use super::{Block, CachePolicy, StoredBlock};
+use super::{Block, BlockId, CachePolicy, StoredBlock};
+use common_model::ids::TenantId;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 
@@ -33,25 +35,58 @@ impl Block {
     }
 }
 
-impl StoredBlock {
-    /// Returns the usage of each tenant of the block, in tenant order. Includes superseded rows.
-    pub fn tenant_usage(&self) -> Result<&[SpanUsage], StorageError> {
-        if let Some(cached) = self.tenant_usage.get() {
-            return Ok(cached);
+/// The usage of each tenant in some blocks, including superseded rows.
+#[derive(Debug, Default)]
+pub struct GroupUsage {
+    /// The blocks that were readable. A corrupt block is charged to no tenant until it is quarantined.
+    blocks: Vec<BlockId>,
+    pub tenants: Vec<(TenantId, SpanUsage)>,
+}
+
+impl GroupUsage {
+    /// Reads the blocks that have several tenants, unless the last call with the same first block had the same blocks.
+    /// Remembering the usage of each block instead would take more memory than all other metadata.
+    pub fn of_blocks(blocks: &[&StoredBlock]) -> Result<Arc<Self>, StorageError> {
+        let Some(first) = blocks.first() else {
+            return Ok(Arc::default());
+        };
+        if let Some(known) = &*first.group_usage.lock()
+            && known.blocks.iter().eq(blocks.iter().map(|block| &block.id))
+        {
+            return Ok(known.clone());
         }
+        let mut readable = Vec::with_capacity(blocks.len());
+        let mut tenants: BTreeMap<TenantId, SpanUsage> = BTreeMap::new();
+        for block in blocks {
+            let usages = match block.tenant_usage() {
+                Err(error) if error.is_unreadable_data() => continue,
+                usages => usages?,
+            };
+            readable.push(block.id);
+            for (tenant, usage) in block.summary.tenants.iter().zip(usages) {
+                tenants.entry(*tenant).or_default().add(usage);
+            }
+        }
+        let usage = Arc::new(Self {
+            blocks: readable,
+            tenants: tenants.into_iter().collect(),
+        });
+        *first.group_usage.lock() = Some(usage.clone());
+        Ok(usage)
+    }
+}
+
+impl StoredBlock {
+    /// Returns the usage of each tenant of the block, in tenant order.
+    fn tenant_usage(&self) -> Result<Vec<SpanUsage>, StorageError> {
         let summary = &self.summary;
-        let usage = match summary.tenants.len() {
-            1 => vec![SpanUsage {
+        if summary.tenants.len() == 1 {
+            return Ok(vec![SpanUsage {
                 spans: summary.rows.into(),
                 bytes: summary.bytes as f64,
                 traces: summary.traces.into(),
-            }],
-            _ => self.compute_tenant_usage()?,
-        };
-        Ok(self.tenant_usage.get_or_init(|| usage.into()))
-    }
-
-    fn compute_tenant_usage(&self) -> Result<Vec<SpanUsage>, StorageError> {
+            }]);
+        }
         let block = self.open()?;
         let mut tenants = vec![SpanUsage::default(); block.header.tenants.len()];
         for hour in &block.usage()?.hours {

@@ -5,6 +5,7 @@
 //!
 //! | Module | Contents |
 //! |---|---|
+//! | `block_sets` | The blocks that a rollup depends on |
 //! | `buckets` | The buckets of the duration histograms |
 //! | `series`, `cells` | The series and the cells in memory |
 //! | `builder`, `merge` | Compute the cells from rows, or from other rollups |
@@ -13,6 +14,7 @@
 //!
 //! Rollups are derived data. A file of another format version is deleted and rebuilt, so it needs no migration.
 
+mod block_sets;
 pub mod buckets;
 mod builder;
 mod built_levels;
@@ -24,6 +26,7 @@ mod series;
 mod tests;
 mod writer;
 
+pub use block_sets::{BlockBitmap, BlockKey, VersionSet};
 pub use builder::RollupBuilder;
 pub use cells::{Cells, Measure};
 pub use merge::{MergeLimits, merge_rollups};
@@ -61,10 +64,6 @@ pub enum RollupTier {
     Group,
     /// A partition that no longer grows.
     Day,
-}
-
-impl RollupTier {
-    pub const LARGEST_FIRST: [Self; 3] = [Self::Day, Self::Group, Self::Base];
 }
 
 /// A way to divide the rows of a rollup into series.
@@ -105,6 +104,12 @@ pub enum RollupKind {
     Spans,
     /// The calls of the service graph.
     Calls,
+    /// The failed spans, by the pattern of their error.
+    Errors,
+}
+
+impl RollupKind {
+    pub const ALL: [Self; 3] = [Self::Spans, Self::Calls, Self::Errors];
 }
 
 /// Identifies the visible rows of a block, also after a restart.
@@ -117,6 +122,10 @@ pub struct BlockVersion {
 }
 
 impl BlockVersion {
+    pub fn key(self) -> BlockKey {
+        (self.day, self.location)
+    }
+
     /// `visible_rows` is the bitmap of the rows that are not superseded, or empty if none is.
     pub fn new(block: &StoredBlock, visible_rows: &[u64]) -> Self {
         let summary = &block.summary;
@@ -150,8 +159,8 @@ pub struct RollupScope {
     /// The settings from which the sampling weights of the series were computed.
     pub sampling: SamplingSettings,
     /// The blocks whose rows were counted. All are in one partition.
-    pub blocks: Vec<BlockVersion>,
-    /// Calls also depend on the other spans of their traces. `None` for spans.
+    pub blocks: VersionSet,
+    /// Calls also depend on the other spans of their traces. `None` for the other kinds.
     pub context: Option<TraceContext>,
 }
 
@@ -159,7 +168,7 @@ pub struct RollupScope {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct TraceContext {
     /// The blocks that hold other spans of the same traces.
-    pub partners: Vec<BlockVersion>,
+    pub partners: VersionSet,
     /// Local blocks from this id on did not exist yet.
     pub first_unseen_block: BlockId,
     /// A hash of the state of the adjacent partitions, if the blocks are close to midnight, and of the counted slots

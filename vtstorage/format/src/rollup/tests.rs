@@ -54,7 +54,7 @@ fn scope() -> RollupScope {
         starts: TimeRange::ALL,
         dimensions: Vec::new(),
         sampling: Default::default(),
-        blocks: Vec::new(),
+        blocks: VersionSet::default(),
         context: None,
     }
 }

@@ -6,7 +6,7 @@ use super::section::append_header;
 use super::series::SeriesTable;
 use super::{
     ByteList, CellCounts, CellDetail, Cells, INTERVAL_NANOS, MeasureSections, Projection, RollupContents, RollupHeader,
-    RollupInterval, RollupLevel, RollupScope, RollupTier, Section, StoredProjection,
+    RollupInterval, RollupKind, RollupLevel, RollupScope, RollupTier, Section, StoredProjection,
 };
 use vtstorage_disk::error::StorageError;
 
@@ -35,6 +35,20 @@ const PRIORITIES: [(Projection, CellDetail, usize); 16] = [
     (Services, Exemplars, MINUTES),
     (Operations, Exemplars, MINUTES),
 ];
+
+/// Queries of errors need all details and measures. The rest only makes the rollup eligible for higher tiers.
+const ERROR_PRIORITIES: [(Projection, CellDetail, usize); 6] = [
+    (Operations, Counts, DAYS),
+    (Operations, Durations, DAYS),
+    (Services, Counts, DAYS),
+    (Services, Durations, DAYS),
+    (Operations, Counts, MINUTES),
+    (Operations, Durations, MINUTES),
+];
+
+/// Errors are spread over many other rows, so even sparse cells are faster than a scan. With fewer errors than this,
+/// an interval below an hour would be mostly overhead.
+const MIN_ERRORS_PER_INTERVAL: u64 = 8;
 
 /// Intervals below an hour are not stored with fewer rows per cell, because a scan is faster.
 const MIN_ROWS_PER_CELL: u64 = 3;
@@ -84,7 +98,7 @@ pub(super) fn write(
 ) -> Result<(RollupHeader, Vec<u8>), StorageError> {
     // The rollups inside a higher tier have the short intervals.
     let shortest = if scope.tier == RollupTier::Base { MINUTES } else { HOURS };
-    let mut candidates = find_candidates(source, shortest)?;
+    let mut candidates = find_candidates(source, scope.kind, shortest)?;
     let mut writer = LevelWriter {
         file: Vec::new(),
         budget,
@@ -92,7 +106,11 @@ pub(super) fn write(
         series_sections: [None; 2],
     };
     let mut refused = Vec::new();
-    for (projection, detail, length) in PRIORITIES {
+    let priorities = match scope.kind {
+        RollupKind::Spans | RollupKind::Calls => &PRIORITIES[..],
+        RollupKind::Errors => &ERROR_PRIORITIES[..],
+    };
+    for &(projection, detail, length) in priorities {
         for candidate in &mut candidates {
             let is_due = candidate.projection == projection
                 && candidate.longest_served >= length
@@ -118,7 +136,11 @@ pub(super) fn is_too_sparse(length: usize, rows: u64, cells: usize) -> bool {
 }
 
 /// Returns the levels of each projection, longest intervals first.
-fn find_candidates(source: &mut impl LevelSource, shortest: usize) -> Result<Vec<Candidate>, StorageError> {
+fn find_candidates(
+    source: &mut impl LevelSource,
+    kind: RollupKind,
+    shortest: usize,
+) -> Result<Vec<Candidate>, StorageError> {
     let mut candidates: Vec<Candidate> = Vec::new();
     for projection in Projection::ALL {
         let mut max_cells = usize::MAX;
@@ -128,7 +150,11 @@ fn find_candidates(source: &mut impl LevelSource, shortest: usize) -> Result<Vec
             };
             let cell_count: usize = level.iter().map(|cells| cells.series.len()).sum();
             let row_count: u64 = level.iter().flat_map(|cells| &cells.counts).sum();
-            if is_too_sparse(length, row_count, cell_count) {
+            let is_sparse = match kind {
+                RollupKind::Spans | RollupKind::Calls => is_too_sparse(length, row_count, cell_count),
+                RollupKind::Errors => length < HOURS && row_count < level.len() as u64 * MIN_ERRORS_PER_INTERVAL,
+            };
+            if is_sparse {
                 continue;
             }
             if cell_count <= max_cells {

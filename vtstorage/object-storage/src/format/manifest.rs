@@ -51,8 +51,8 @@ pub(crate) struct RunManifest {
 pub(crate) struct ObjectEntry {
     pub(crate) name: String,
     pub(crate) blocks: Vec<ManifestBlockEntry>,
-    /// The index at the end of the object: the headers and stream lists of its blocks, followed by `traces` and
-    /// `names`.
+    /// The index at the end of the object: the headers and stream lists of its blocks, followed by `traces`,
+    /// `names` and the group filters.
     pub(crate) index: ObjectPiece,
     /// The pages of the trace index, each with its first entry.
     pub(crate) traces: Vec<(u64, ObjectPiece)>,
@@ -78,7 +78,7 @@ pub(crate) struct ManifestBlockEntry {
     pooled_bytes: u64,
     min_start: u64,
     pub(crate) max_start: u64,
-    max_duration: u64,
+    pub(crate) max_duration: u64,
 }
 
 impl ManifestBlockEntry {

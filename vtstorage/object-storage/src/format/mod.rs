@@ -4,7 +4,7 @@
 //! - Manifest or partition record: magic (4 letters), version (4 bytes), the fields in `postcard`, XXH3 of all
 //!   preceding bytes (8 bytes).
 //! - Object: magic (4 letters), version; the streams and the names of each block; the index, which holds block headers
-//!   and stream lists, trace index pages, and the names of all blocks.
+//!   and stream lists, trace index pages, the names of all blocks, and group filters.
 //!
 //! A *stream* is a sequence of chunks. A column of a block has one or more, and small columns share some. The *names*
 //! are the services, operations and attribute keys.
@@ -13,6 +13,7 @@
 //! checksums.
 
 mod chunks;
+mod filters;
 mod manifest;
 mod names;
 mod object;
@@ -22,6 +23,7 @@ mod traces;
 pub use manifest::RunDescriptor;
 
 pub(super) use chunks::copy_chunk;
+pub(super) use filters::{ObjectFilter, decode_filters};
 pub(super) use manifest::{
     ManifestBlockEntry, ObjectEntry, RunManifest, decode_partition_record, encode_partition_record,
 };

@@ -1,5 +1,6 @@
 //! Whole objects in memory: writing a new object, and decoding one that was downloaded.
 
+use super::filters::FilterWriter;
 use super::{
     FORMAT, ManifestBlockEntry, NameCatalog, ObjectEntry, ObjectPiece, StreamList, copy_chunk, page_entries, traces,
 };
@@ -97,6 +98,7 @@ pub(crate) struct ObjectWriter {
     blocks: Vec<(ManifestBlockEntry, Bytes, Bytes)>,
     traces: Vec<u64>,
     names: NameCatalog,
+    filters: FilterWriter,
 }
 
 impl Default for ObjectWriter {
@@ -106,6 +108,7 @@ impl Default for ObjectWriter {
             blocks: Vec::new(),
             traces: Vec::new(),
             names: NameCatalog::default(),
+            filters: FilterWriter::default(),
         }
     }
 }
@@ -135,6 +138,8 @@ impl ObjectWriter {
 
     /// Adds a block from another object without re-encoding it.
     pub(crate) fn add_packed(&mut self, block: PackedBlock) -> Result<(), StorageError> {
+        // Tokens do not depend on the day.
+        self.filters.add(self.blocks.len(), &block.open(Date::MIN)?)?;
         let mut entry = block.entry;
         let number = self.blocks.len();
         entry.chunks = ObjectPiece::append(&mut self.bytes, &block.chunks);
@@ -164,6 +169,7 @@ impl ObjectWriter {
             pages.push((page[0], ObjectPiece::append(&mut bytes, &entries)));
         }
         let names = ObjectPiece::append(&mut bytes, &self.names.to_bytes()?);
+        self.filters.append_to(&mut bytes)?;
         let entry = ObjectEntry {
             name,
             blocks,

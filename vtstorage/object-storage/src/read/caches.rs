@@ -82,6 +82,11 @@ impl OpenObject {
         self.local_index.piece(self.number, &self.entry, piece)
     }
 
+    /// Like [`Self::read_local_piece`], for unverified bytes at an offset within the index.
+    pub(super) fn read_local_range(&self, offset: u64, length: usize) -> Option<Vec<u8>> {
+        self.local_index.read(self.number, offset, length)
+    }
+
     /// Returns the location of one of the object's blocks.
     pub(super) fn location(&self, block: BlockId) -> BlockLocation {
         BlockLocation::Cold {

@@ -6,6 +6,7 @@
 //! A *stream* is the unit of download: a column of a block has one or more, and small columns share some.
 
 use super::caches::BucketCacheKey;
+use super::filters::ColdFilterProbe;
 use super::objects::{BlockInObject, QueryObjects};
 use super::prefetch::{BlockRank, CandidateSet, PrefetchPlanner};
 use super::requests::{QueryDownloader, SharedDownload};
@@ -40,6 +41,8 @@ pub(super) struct ColumnFetcher {
     throttle: Arc<ColdWorkThrottle>,
     /// Prefetch budget of all queries, one permit per KiB.
     prefetch_permits: Arc<Semaphore>,
+    /// Its lock is acquired after `state`.
+    pub(super) filters: ColdFilterProbe,
     /// Never held while waiting for the bucket.
     state: Mutex<ColumnFetchState>,
 }
@@ -146,6 +149,7 @@ impl ColumnFetcher {
             objects,
             throttle: reader.throttle.clone(),
             prefetch_permits: reader.prefetch_permits.clone(),
+            filters: ColdFilterProbe::default(),
             state: Mutex::new(ColumnFetchState {
                 planner: PrefetchPlanner::new(threads),
                 used: VecDeque::new(),
@@ -245,7 +249,11 @@ impl ColumnFetcher {
         } else {
             PREFETCH_BLOCKS
         };
-        let next = state.planner.next_guesses(needed, is_missed, window);
+        let mut next = state.planner.next_guesses(needed, is_missed, window);
+        // A query that needs a block without a match is reading the other spans of its traces.
+        if state.planner.is_scanning() && !self.is_skipped(needed) {
+            next.retain(|rank| !self.is_skipped(*rank));
+        }
         if !state.knows_columns {
             let guessed = state.planner.guesses().map(|held| held.id);
             let blocks = guessed.chain(next.iter().map(|(_, id)| *id));
@@ -274,6 +282,11 @@ impl ColumnFetcher {
             }
         }
         Ok(())
+    }
+
+    fn is_skipped(&self, (_, id): BlockRank) -> bool {
+        let block = self.objects.find(id);
+        block.is_ok_and(|block| self.filters.is_skipped(&self.downloader, block))
     }
 
     /// Requests a block's missing streams for `columns`, or for all columns. Returns false if the prefetch budget or

@@ -10,6 +10,7 @@
 //! |---|---|
 //! | `source`, `objects` | The bucket as the engine sees it during one query |
 //! | `columns`, `prefetch` | Which columns of which blocks are requested, and when |
+//! | `filters` | The blocks that need no request, because their group filter rules them out |
 //! | `requests`, `budget` | The requests of a query, their limit and their cost |
 //! | `caches`, `index_sync` | The node's caches in memory and on disk |
 //! | `erased` | Hides erased data in objects that cannot be rewritten yet |
@@ -20,6 +21,7 @@ mod caches;
 mod columns;
 mod erased;
 mod failures;
+mod filters;
 mod index_sync;
 mod objects;
 mod prefetch;

@@ -4,7 +4,7 @@ use super::caches::{OpenObject, OpenRun};
 use super::prefetch::BlockRank;
 use crate::format::ManifestBlockEntry;
 use common_model::ids::TenantId;
-use common_plan::query::{QueryPlan, QueryShape};
+use common_plan::query::{QueryPlan, QueryShape, TraceOrder};
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::BlockId;
@@ -13,8 +13,8 @@ pub(super) struct QueryObjects {
     pub(super) tenant: TenantId,
     /// The objects that have blocks of the tenant, sorted by id.
     all: Vec<Arc<OpenObject>>,
-    /// True if the engine scans blocks in time order instead of the order of the view.
-    scans_by_time: bool,
+    /// The order in which the engine scans blocks, unless it is that of the view.
+    scan_order: Option<TraceOrder>,
 }
 
 #[derive(Clone, Copy)]
@@ -35,10 +35,12 @@ impl QueryObjects {
         Self {
             tenant: plan.tenant,
             all,
-            scans_by_time: matches!(
-                plan.shape,
-                QueryShape::Search { .. } | QueryShape::Ranking { .. } | QueryShape::Rows(_) | QueryShape::Summaries(_)
-            ),
+            scan_order: match &plan.shape {
+                QueryShape::Search { order, .. } | QueryShape::Ranking { order, .. } => Some(*order),
+                QueryShape::Summaries(query) => Some(query.order),
+                QueryShape::Rows(_) => Some(TraceOrder::Newest),
+                _ => None,
+            },
         }
     }
 
@@ -62,10 +64,10 @@ impl QueryObjects {
             .get(number)
             .filter(|entry| entry.has_tenant(self.tenant))?;
         let id = BlockId(object.first_block_id.0 + number as u64);
-        let rank = if self.scans_by_time {
-            (entry.max_start, id)
-        } else {
-            (object.day.0.into(), id)
+        let rank = match self.scan_order {
+            Some(TraceOrder::Newest) => (entry.max_start, id),
+            Some(TraceOrder::Slowest) => (entry.max_duration, id),
+            None => (object.day.0.into(), id),
         };
         Some(BlockInObject {
             object,

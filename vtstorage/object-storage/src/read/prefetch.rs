@@ -102,6 +102,11 @@ impl<T> PrefetchPlanner<T> {
         nearest(&pass.remaining, needed, window.saturating_sub(pass.guessed.len()))
     }
 
+    /// True if the current pass is over the blocks in the time range.
+    pub(super) fn is_scanning(&self) -> bool {
+        self.current == Some(CandidateSet::InRange as usize)
+    }
+
     fn begin_pass(&mut self, first: BlockRank) {
         self.current = self.passes.iter().position(|pass| pass.all.contains(&first));
         if let Some(pass) = self.current.and_then(|number| self.passes.get_mut(number)) {

@@ -13,6 +13,7 @@ use common_plan::contract::QueryContext;
 use common_plan::schedule::{maybe_yield, while_blocked};
 use futures::future::{BoxFuture, FutureExt as _, Shared};
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use vtstorage_disk::error::StorageError;
@@ -89,6 +90,17 @@ impl QueryDownloader {
             piece.extract(&object.entry.name, &whole, index.offset).ok()
         })?;
         Some(self.cache_piece(object, piece, &bytes))
+    }
+
+    /// Like [`Self::cached_piece`], for a short range without a checksum.
+    pub(super) fn cached_index_range(&self, object: &OpenObject, range: Range<u64>) -> Option<Vec<u8>> {
+        let index = object.entry.index;
+        let start = range.start.checked_sub(index.offset)?;
+        let length = (range.end - range.start) as usize;
+        object.read_local_range(start, length).or_else(|| {
+            let whole = self.caches.downloads.get(&object.cache_key(index))?;
+            Some(whole.get(start as usize..)?.get(..length)?.to_vec())
+        })
     }
 
     /// Caches a copy of the bytes, because they may be a slice of a large buffer.

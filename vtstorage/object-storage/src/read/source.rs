@@ -19,6 +19,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock};
 use vtstorage_disk::error::StorageError;
 use vtstorage_engine::leaf::TraceIndex;
+use vtstorage_engine::leaf::filter::TokenCondition;
 use vtstorage_engine::store::StoreView;
 use vtstorage_format::block::{BlockHeader, BlockId, CachePolicy, ChunkId, ChunkSource, PageCache, StoredBlock};
 use xxhash_rust::xxh3::Xxh3;
@@ -268,6 +269,12 @@ impl TraceIndex for ColdTraceIndex {
             .columns
             .add_candidates(CandidateSet::FromIndex, blocks_by_rank.into_keys().collect());
         Ok(found)
+    }
+
+    fn cold_block_may_match(&self, block: &StoredBlock, condition: &Arc<TokenCondition>) -> bool {
+        let source = &self.0;
+        let block = source.objects.find(block.id).ok();
+        block.is_none_or(|block| source.columns.filters.may_match(&source.downloader, block, condition))
     }
 
     fn lookups_per_block_scan(&self) -> usize {

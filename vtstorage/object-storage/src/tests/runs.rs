@@ -404,3 +404,26 @@ async fn salvage_keeps_the_intact_blocks_of_a_corrupt_object() {
     assert_eq!(salvaged.spans, run.spans / 3 * 2);
     assert!(bucket.is_intact(&salvaged).await.unwrap());
 }
+
+#[tokio::test]
+async fn a_search_for_an_absent_value_needs_no_object() {
+    use common_plan::query::{Column, SpanFilter};
+    let fixture = BucketFixture::new();
+    fixture.store(TenantId(0), "shop", spans_on(TODAY, 0, 4_000)).await;
+    let bucket = fixture.open_directory_bucket();
+    let runs = [fixture.write(&bucket, TODAY, 1).await];
+    bucket.sync_local_indexes(&runs, &runs).await.unwrap();
+    let search = |text: &str| QueryPlan {
+        filter: SpanFilter::text_equals(Column::span("number"), text),
+        ..testing::all_spans_query()
+    };
+    assert_eq!(fixture.count(&bucket, &runs, search("25")).await.unwrap(), 1);
+
+    fixture
+        .files("bucket")
+        .iter()
+        .for_each(|file| std::fs::remove_file(file).unwrap());
+    let bucket = fixture.open_directory_bucket();
+    assert_eq!(fixture.count(&bucket, &runs, search("25x")).await.unwrap(), 0);
+    assert!(fixture.count(&bucket, &runs, search("25")).await.is_err());
+}

@@ -4,6 +4,7 @@
 //! The functions take any [`ColumnAccess`], such as a `Span`. Plans read the same values from [`DerivedField::column`].
 
 mod error;
+mod error_groups;
 mod operation;
 mod peer;
 mod statement;
@@ -11,6 +12,7 @@ mod statement;
 mod tests;
 
 pub use error::{HTTP_STATUS_KEYS, error, exception, http_status, is_failed};
+pub use error_groups::{ErrorColumn, error_hash, error_pattern, exception_type_column, failed_filter};
 pub use operation::{operation, route, statement};
 pub use peer::{destination, peer};
 

@@ -21,6 +21,7 @@ use std::net::Ipv6Addr;
 use super::regexp::{FilterRegexp, LiteralMatcher};
 pub use compiled::CompiledTextFilter;
 pub use pattern::PatternAnchor;
+pub use phrase::words;
 pub use value_type::ValueType;
 
 /// A filter on one string value.
@@ -83,6 +84,18 @@ impl TextFilter {
             Some(LiteralMatcher::Contains(part)) => Self::Substring(part.clone()),
             None => Self::Regexp(regexp.clone()),
         }
+    }
+
+    /// Returns [words](words()) that every matching string has.
+    pub fn required_words(&self) -> Vec<&str> {
+        let phrases = match self {
+            Self::Phrase(phrase) => std::slice::from_ref(phrase),
+            Self::ContainsAll(phrases) => phrases.as_slice(),
+            _ => &[],
+        };
+        // At the end of a phrase, the replacement character needs no word boundary.
+        let all = phrases.iter().flat_map(|phrase| words(phrase));
+        all.filter(|word| phrase::is_word(word)).collect()
     }
 
     /// Compiles the filter for matching many strings.

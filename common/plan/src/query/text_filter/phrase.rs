@@ -82,6 +82,6 @@ pub(super) fn is_word(phrase: &str) -> bool {
 }
 
 /// Splits a string into words.
-pub(super) fn words(value: &str) -> impl Iterator<Item = &str> {
+pub fn words(value: &str) -> impl Iterator<Item = &str> {
     value.split(|c| !continues_word(c)).filter(|word| !word.is_empty())
 }

@@ -50,7 +50,6 @@ mod unpack;
 mod unpack_words;
 mod unroll;
 
-pub use collapse_nums::collapse_numbers;
 pub use condition::distinct_subquery_values;
 pub use facets::FacetsBuilder;
 

@@ -3,7 +3,7 @@
 use super::predicate::ColumnPredicate;
 use super::value::ValuePredicate;
 use super::{ColumnReuse, RowFilterNode, select};
-use common_model::ids::{TenantId, TraceId};
+use common_model::ids::TenantId;
 use common_plan::query::{Column, SpanField, trace_sample};
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::rows::{RowSet, RowSource};
@@ -77,8 +77,8 @@ impl RowFilterEvaluator<'_, '_> {
         if candidates.is_empty() || predicate.matches_all_rows(self.source) {
             return Ok(candidates);
         }
-        if let Some(traces) = predicate.traces.as_ref().filter(|traces| !traces.is_large()) {
-            return self.eval_trace_ids(traces.list(), candidates);
+        if let Some(traces) = &predicate.traces {
+            return traces.select(self.source, self.tenant, candidates);
         }
         if let (Column::Field(SpanField::ParentSpanId), ValuePredicate::Exists) = (&predicate.column, &predicate.value)
         {
@@ -91,11 +91,7 @@ impl RowFilterEvaluator<'_, '_> {
             None if predicate.if_absent => {}
             None => candidates = RowSet::empty(candidates.row_count()),
             Some(loaded) => {
-                let trace_matches = predicate
-                    .traces
-                    .as_ref()
-                    .and_then(|traces| traces.select(loaded, &candidates));
-                let mut found = trace_matches.unwrap_or_else(|| select::select(loaded, &predicate.value, &candidates));
+                let mut found = select::select(loaded, &predicate.value, &candidates);
                 if predicate.if_absent {
                     let mut absent = candidates.clone();
                     absent.subtract(&select::rows_with_value(loaded, candidates.row_count()));
@@ -107,18 +103,6 @@ impl RowFilterEvaluator<'_, '_> {
         if let Some(rows) = loaded_for {
             self.reuse.save(&predicate.column, rows, loaded);
         }
-        Ok(candidates)
-    }
-
-    fn eval_trace_ids(&mut self, traces: &[TraceId], mut candidates: RowSet) -> Result<RowSet, StorageError> {
-        let mut found = RowSet::empty(candidates.row_count());
-        for trace in traces {
-            self.source
-                .trace_rows(self.tenant, *trace)?
-                .iter()
-                .for_each(|row| found.insert(*row));
-        }
-        candidates.intersect(&found);
         Ok(candidates)
     }
 }

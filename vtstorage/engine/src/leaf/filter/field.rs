@@ -13,6 +13,7 @@ use std::sync::Arc;
 pub(super) struct FieldPredicate {
     filter: CompiledTextFilter,
     kind: FieldPredicateKind,
+    required_words: Vec<Arc<str>>,
     is_attribute: bool,
     /// The outcome for rows without a value, and for values displayed as an empty string.
     if_missing: bool,
@@ -53,6 +54,7 @@ impl FieldPredicate {
         };
         Self {
             kind,
+            required_words: filter.required_words().into_iter().map(Arc::from).collect(),
             is_attribute,
             if_missing: compiled.matches_missing(),
             if_empty: compiled.matches(if is_attribute { EMPTY_TEXT } else { "" }),
@@ -117,6 +119,11 @@ impl FieldPredicate {
             FieldPredicateKind::OneOf { strings, .. } => Some(strings),
             _ => None,
         }
+    }
+
+    /// Returns words that every matching string has.
+    pub(super) fn required_words(&self) -> &[Arc<str>] {
+        if self.if_empty { &[] } else { &self.required_words }
     }
 
     /// Returns the matching integers if they are a finite set.

@@ -12,6 +12,7 @@ mod picker;
 mod predicate;
 mod select;
 mod string;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -30,9 +31,9 @@ use cost::FilterCost;
 use eval::RowFilterEvaluator;
 use predicate::ColumnPredicate;
 pub(super) use string::format_hex;
-pub(super) use tokens::TokenCondition;
+pub use tokens::TokenCondition;
+use value::ValuePredicate;
 pub(super) use value::matching_int_range;
-use value::{IntPredicate, ValuePredicate};
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::rows::{RowSet, RowSource};
 
@@ -93,22 +94,6 @@ impl RowFilter {
             _ => None,
         });
         samples.fold(trace_sample::HASH_RANGES, u32::min)
-    }
-
-    /// Returns a lower bound on the start time plus the duration of the matching spans, or 0 if the filter has no
-    /// condition on the end time.
-    pub fn min_end(&self) -> u64 {
-        let bounds = self.conjuncts.iter().filter_map(|(_, node)| match node {
-            RowFilterNode::Predicate(predicate) if predicate.column == Column::Field(SpanField::End) => {
-                match predicate.value.for_ints() {
-                    // A span that ends even later may have the duration 0, because durations are signed.
-                    IntPredicate::Within(min, max) if max <= i128::from(i64::MAX) => u64::try_from(min).ok(),
-                    _ => None,
-                }
-            }
-            _ => None,
-        });
-        bounds.max().unwrap_or(0)
     }
 
     /// Returns the rows of `tenant` that match the filter and all bounds, among the rows that the source is restricted

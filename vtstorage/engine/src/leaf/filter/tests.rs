@@ -165,7 +165,8 @@ fn blocks_that_end_too_early_are_ruled_out_by_their_statistics() {
             max: i64::MAX.into(),
         };
         let filter = RowFilter::compile(&SpanFilter::Test(Column::Field(SpanField::End), ends_since)).unwrap();
-        assert_eq!(filter.min_end(), min_end);
+        let summary = vtstorage_format::block::BlockSummary::from_header(&block.header);
+        assert_eq!(filter.may_match_summary(&summary), expected_rows.is_some());
         let found = filter.select(&mut block.rows(CachePolicy::Fill), TENANT, &[]).unwrap();
         assert_eq!(found.map(|rows| rows.count()), expected_rows);
     }

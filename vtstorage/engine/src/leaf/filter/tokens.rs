@@ -2,17 +2,21 @@
 //! without opening the block.
 
 use super::predicate::{ColumnPredicate, MAX_MEMBERSHIP_LOOKUPS};
-use super::value::ValuePredicate;
+use super::string::canonical_int;
+use super::value::{IntPredicate, StringPredicateRef, ValuePredicate};
 use super::{RowFilter, RowFilterNode};
 use common_model::value::{AttrValue, map_keys};
 use common_plan::query::{Column, EventField, LinkField, SpanField};
 use std::borrow::Cow;
 use std::sync::Arc;
-use vtstorage_format::block::group_filter::{BlockMask, SPAN_NAME_KEY, Token};
+use vtstorage_format::block::group_filter::{BlockMask, GroupFilter, SPAN_NAME_KEY, STATUS_MESSAGE_KEY, Token};
+
+/// Further tokens count as present, so that a long condition costs little more than opening a few blocks.
+const MAX_LOOKUPS_PER_GROUP: usize = 128;
 
 /// A necessary condition on the tokens of a block.
 #[derive(Clone, Debug)]
-pub(in crate::leaf) enum TokenCondition {
+pub enum TokenCondition {
     Has(Token),
     And(Vec<TokenCondition>),
     Or(Vec<TokenCondition>),
@@ -45,21 +49,52 @@ impl TokenCondition {
         let key = token_key(&predicate.column).filter(|_| !predicate.if_absent)?;
         let mut tokens = vec![Token::ANYTHING, Token::wildcard(key)];
         tokens.extend(map_keys(key).map(|(map, _)| Token::wildcard(map)));
-        match matching_strings(&predicate.value) {
-            Some(strings) if strings.len() <= MAX_MEMBERSHIP_LOOKUPS => {
-                tokens.extend(strings.iter().map(|text| Token::string(key, text.as_bytes())));
+        match matching_ints(predicate.value.for_ints()) {
+            Some(ints) if ints.len() <= MAX_MEMBERSHIP_LOOKUPS => {
+                tokens.extend(ints.iter().map(|int| Token::int(key, *int)));
             }
-            _ => tokens.push(Token::any_string(key)),
+            _ => tokens.push(Token::any_int(key)),
         }
-        Some(Self::Or(tokens.into_iter().map(Self::Has).collect()))
+        let mut alternatives: Vec<Self> = tokens.into_iter().map(Self::Has).collect();
+        alternatives.push(Self::for_strings(key, &predicate.value));
+        Some(Self::Or(alternatives))
     }
 
-    /// Returns the `candidates` that satisfy the condition. `lookup` returns the blocks that may have a token.
-    pub(in crate::leaf) fn select(
-        &self,
-        candidates: BlockMask,
-        lookup: &mut dyn FnMut(Token) -> BlockMask,
-    ) -> BlockMask {
+    /// Returns the condition for a match among the recorded strings of a key.
+    fn for_strings(key: &str, predicate: &ValuePredicate) -> Self {
+        let has = |text: &Arc<str>| Self::Has(Token::string(key, text.as_bytes()));
+        match (matching_strings(predicate), predicate) {
+            (Some(strings), _) if strings.len() <= MAX_MEMBERSHIP_LOOKUPS => {
+                Self::Or(strings.iter().map(has).collect())
+            }
+            (_, ValuePredicate::Field(field)) if !field.required_words().is_empty() => {
+                let has_all_words = Self::And(field.required_words().iter().map(has).collect());
+                Self::Or(vec![Self::Has(Token::unlisted_words(key)), has_all_words])
+            }
+            _ => Self::Has(Token::any_string(key)),
+        }
+    }
+
+    /// Returns the blocks of a filter that satisfy the condition. `lookup` returns those that may have a token.
+    pub fn matching_blocks(&self, filter: &GroupFilter, mut lookup: impl FnMut(Token) -> BlockMask) -> BlockMask {
+        let all = (0..filter.blocks.len()).fold(0, |all: BlockMask, position| all | (1 << position));
+        // A search in several levels repeats its tokens.
+        let mut known: Vec<(Token, BlockMask)> = Vec::new();
+        self.select(all, &mut |token| {
+            if let Some((_, blocks)) = known.iter().find(|(other, _)| *other == token) {
+                return *blocks;
+            }
+            if known.len() == MAX_LOOKUPS_PER_GROUP {
+                return all;
+            }
+            let blocks = lookup(token);
+            known.push((token, blocks));
+            blocks
+        })
+    }
+
+    /// Returns the `candidates` that satisfy the condition.
+    fn select(&self, candidates: BlockMask, lookup: &mut dyn FnMut(Token) -> BlockMask) -> BlockMask {
         if candidates == 0 {
             return 0;
         }
@@ -79,6 +114,7 @@ impl TokenCondition {
 fn token_key(column: &Column) -> Option<&str> {
     match column {
         Column::Field(SpanField::Name) => Some(SPAN_NAME_KEY),
+        Column::Field(SpanField::StatusMessage) => Some(STATUS_MESSAGE_KEY),
         Column::Attr { key, .. }
         | Column::Event {
             field: EventField::Attr(key),
@@ -92,7 +128,24 @@ fn token_key(column: &Column) -> Option<&str> {
     }
 }
 
-/// Returns the string values that match, if they are a finite set. Values of other types have a wildcard.
+/// Returns the integers that match, if they are listed or there is only one.
+fn matching_ints(predicate: IntPredicate<'_>) -> Option<Vec<i128>> {
+    match predicate {
+        IntPredicate::Never => Some(Vec::new()),
+        IntPredicate::OneOf(ints) => Some(ints.to_vec()),
+        // The only word of an integer is its magnitude.
+        IntPredicate::Text(StringPredicateRef::Field(field), None) => {
+            let magnitude = canonical_int(field.required_words().first()?);
+            Some(magnitude.map_or_else(Vec::new, |magnitude| vec![magnitude, -magnitude]))
+        }
+        other => {
+            let range = other.exact_range().filter(|range| range.start() == range.end())?;
+            Some(range.collect())
+        }
+    }
+}
+
+/// Returns the string values that match, if they are a finite set.
 fn matching_strings(predicate: &ValuePredicate) -> Option<Cow<'_, [Arc<str>]>> {
     match predicate {
         ValuePredicate::Exists => None,

@@ -2,10 +2,10 @@
 //! trace ids are probed in a hash table instead, so the time per source does not grow with the number of traces in
 //! other sources.
 
-use super::picker::RowPicker;
-use common_model::ids::TraceId;
+use common_model::ids::{TenantId, TraceId};
 use hashbrown::HashSet;
-use vtstorage_format::rows::{LoadedColumn, LoadedValues, RowSet};
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::rows::{RowSet, RowSource};
 
 /// Maximum number of traces that are looked up in each source. One lookup takes about as long as testing a few hundred
 /// rows.
@@ -35,35 +35,42 @@ impl TraceIdFilter {
         &self.list
     }
 
-    pub(super) fn is_large(&self) -> bool {
+    fn is_large(&self) -> bool {
         !self.table.is_empty()
     }
 
-    /// For a large set, returns the `candidates` whose trace id is in it. Returns `None` if `loaded` is not a plain
-    /// column of trace ids.
-    pub(super) fn select(&self, loaded: &LoadedColumn, candidates: &RowSet) -> Option<RowSet> {
-        let LoadedValues::TraceIds(ids) = &loaded.values else {
-            return None;
-        };
-        let picker = RowPicker {
-            rows: &loaded.rows,
-            candidates,
-        };
-        // The rows of a trace are consecutive in a block.
-        let mut last = (TraceId::default(), false);
-        Some(picker.where_candidate(ids, |id| {
-            if last.0 != *id {
-                last = (*id, self.table.contains(id));
+    /// Returns the `candidates` that belong to the traces.
+    pub(super) fn select(
+        &self,
+        source: &mut dyn RowSource,
+        tenant: TenantId,
+        mut candidates: RowSet,
+    ) -> Result<RowSet, StorageError> {
+        let mut found = RowSet::empty(candidates.row_count());
+        if self.is_large() {
+            let runs = source.trace_runs(tenant, &candidates)?.into_iter();
+            let listed = runs.filter(|(trace, _)| self.table.contains(trace));
+            listed.for_each(|(_, rows)| found.insert_range(rows));
+        } else {
+            for trace in &self.list {
+                source
+                    .trace_rows(tenant, *trace)?
+                    .iter()
+                    .for_each(|row| found.insert(*row));
             }
-            last.1
-        }))
+        }
+        candidates.intersect(&found);
+        Ok(candidates)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use vtstorage_format::rows::LoadedRows;
+    use crate::leaf::testing::{TENANT, batch, blocks};
+    use common_model::ids::SpanId;
+    use common_model::span::Span;
+    use vtstorage_format::block::CachePolicy;
 
     #[test]
     fn rows_of_many_traces_are_found() {
@@ -71,13 +78,19 @@ mod tests {
         let set = TraceIdFilter::new((0..1_000).chain(0..10).map(|number| id(2 * number)).collect());
         assert!(set.is_large() && set.list().len() == 1_000);
         assert!(!TraceIdFilter::new((0..10).map(id).collect()).is_large());
-        let rows: Vec<u64> = (0..130).map(|row| row / 3).collect();
-        let loaded = LoadedColumn {
-            rows: LoadedRows::Dense { start: 0 },
-            values: LoadedValues::TraceIds(rows.iter().map(|number| id(*number)).collect()),
+        let span = |number: u64| Span {
+            trace_id: id(number / 3),
+            span_id: SpanId((number + 1).to_be_bytes()),
+            start: common_model::time::UnixNanos(crate::leaf::testing::NOON),
+            ..Span::default()
         };
-        let found = set.select(&loaded, &RowSet::from_range(130, 0..100)).unwrap();
-        let expected = (0..100).filter(|row| rows[*row as usize].is_multiple_of(2));
+        let spans: Vec<Span> = (0..130).map(span).collect();
+        let block = blocks(&[batch(&spans, 1_024).into()], 1_024, 1).0[0].open().unwrap();
+        let mut rows = block.rows(CachePolicy::Fill);
+        let found = set.select(&mut rows, TENANT, RowSet::from_range(130, 0..100)).unwrap();
+        let traces = rows.traces(TENANT).unwrap().into_iter();
+        let listed = traces.filter(|(trace, _)| set.list().contains(trace));
+        let expected = listed.flat_map(|(_, rows)| rows).filter(|row| *row < 100);
         assert!(found.iter().eq(expected), "{found:?}");
     }
 }

@@ -192,19 +192,24 @@ impl ValuePredicate {
 
 /// Returns the integers that a predicate on `column` matches, if they form one range.
 pub(in crate::leaf) fn matching_int_range(column: &Column, predicate: &Predicate) -> Option<RangeInclusive<i128>> {
-    // Between these and infinity, several integers round to the same double.
-    let is_exact = |bound: f64| bound.is_infinite() || bound.abs() < EXACT_INT_LIMIT;
-    match ValuePredicate::new(column, predicate).ok()?.for_ints() {
-        IntPredicate::Always => Some(i128::MIN..=i128::MAX),
-        IntPredicate::Within(min, max) => Some(min..=max),
-        IntPredicate::WithinDoubles(min, max) if is_exact(min) && is_exact(max) => {
-            Some(min.ceil() as i128..=max.floor() as i128)
-        }
-        _ => None,
-    }
+    ValuePredicate::new(column, predicate).ok()?.for_ints().exact_range()
 }
 
 impl IntPredicate<'_> {
+    /// Returns the integers that match, if they form one range.
+    pub(super) fn exact_range(self) -> Option<RangeInclusive<i128>> {
+        // Between these and infinity, several integers round to the same double.
+        let is_exact = |bound: f64| bound.is_infinite() || bound.abs() < EXACT_INT_LIMIT;
+        match self {
+            Self::Always => Some(i128::MIN..=i128::MAX),
+            Self::Within(min, max) => Some(min..=max),
+            Self::WithinDoubles(min, max) if is_exact(min) && is_exact(max) => {
+                Some(min.ceil() as i128..=max.floor() as i128)
+            }
+            _ => None,
+        }
+    }
+
     fn matches(&self, int: i128, scratch: &mut String) -> bool {
         match self {
             Self::Never => false,

@@ -5,21 +5,19 @@
 mod tests;
 
 use super::filter::{RowFilter, TokenCondition};
-use crate::store::{GroupFilterStore, PartitionFilters, StoredFilter};
+use super::query::TraceIndex;
+use crate::store::{GroupFilterStore, PartitionFilters};
 use common_model::date::Date;
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use vtstorage_format::block::group_filter::{BlockMask, Token};
 use vtstorage_format::block::{BlockLocation, StoredBlock};
 
-/// Further tokens count as present, so that a long condition costs little more than opening a few blocks.
-const MAX_LOOKUPS_PER_GROUP: usize = 128;
-
 /// The group filters as one query uses them.
 pub(super) struct GroupFilterProbe {
     store: Arc<GroupFilterStore>,
-    condition: TokenCondition,
+    condition: Arc<TokenCondition>,
     /// Held during a lookup, because the other threads of the query usually need the same result next.
     state: Mutex<ProbeState>,
 }
@@ -29,6 +27,10 @@ struct ProbeState {
     partitions: HashMap<Date, Arc<PartitionFilters>>,
     /// By filter id: the blocks that may match.
     results: HashMap<u64, BlockMask>,
+    /// The tokens that were looked up in any filter.
+    seen_tokens: HashSet<Token>,
+    /// By partition, shard count and token: the results of [`GroupFilterStore::lookup_all`].
+    scans: HashMap<(Date, u32, Token), HashMap<u64, BlockMask>>,
 }
 
 impl GroupFilterProbe {
@@ -36,42 +38,34 @@ impl GroupFilterProbe {
     pub(super) fn new(store: Arc<GroupFilterStore>, filter: &RowFilter) -> Option<Self> {
         Some(Self {
             store,
-            condition: TokenCondition::new(filter)?,
+            condition: TokenCondition::new(filter)?.into(),
             state: Mutex::default(),
         })
     }
 
     /// Returns false only if no row of the block matches.
-    pub(super) fn may_match(&self, block: &StoredBlock) -> bool {
-        // A block in object storage has no filter, and may have the id of a local block.
+    pub(super) fn may_match(&self, block: &StoredBlock, index: &dyn TraceIndex) -> bool {
         let BlockLocation::Local(id) = block.location else {
-            return true;
+            return index.cold_block_may_match(block, &self.condition);
         };
-        let mut state = self.state.lock();
-        let ProbeState { partitions, results } = &mut *state;
+        let state = &mut *self.state.lock();
         // If the index is unreadable, opening the block reports that.
         let load = || self.store.partition(block.day).unwrap_or_default();
-        let Some((filter, bit)) = partitions.entry(block.day).or_insert_with(load).find(id) else {
+        let partition = &**state.partitions.entry(block.day).or_insert_with(load);
+        let Some((stored, bit)) = partition.find(id) else {
             return true;
         };
-        let matching = *results.entry(filter.id).or_insert_with(|| self.matching_blocks(filter));
-        matching & bit != 0
-    }
-
-    fn matching_blocks(&self, stored: &StoredFilter) -> BlockMask {
-        let all = (0..stored.filter.blocks.len()).fold(0, |all: BlockMask, position| all | (1 << position));
-        // A search in several levels repeats its tokens.
-        let mut known: Vec<(Token, BlockMask)> = Vec::new();
-        self.condition.select(all, &mut |token| {
-            if let Some((_, blocks)) = known.iter().find(|(other, _)| *other == token) {
-                return *blocks;
+        let lookup = |token: Token| {
+            // A query that needs a token in a second group usually needs it in all of them.
+            if stored.filter.shard_of(token).is_none() || state.seen_tokens.insert(token) {
+                return self.store.lookup(stored, token);
             }
-            if known.len() == MAX_LOOKUPS_PER_GROUP {
-                return all;
-            }
-            let blocks = self.store.lookup(stored, token);
-            known.push((token, blocks));
-            blocks
-        })
+            let scan = state.scans.entry((block.day, stored.filter.shard_count(), token));
+            let scan = scan.or_insert_with(|| self.store.lookup_all(partition, stored, token));
+            let found = scan.get(&stored.id).copied();
+            found.unwrap_or_else(|| self.store.lookup(stored, token))
+        };
+        let matching = state.results.entry(stored.id);
+        *matching.or_insert_with(|| self.condition.matching_blocks(&stored.filter, lookup)) & bit != 0
     }
 }

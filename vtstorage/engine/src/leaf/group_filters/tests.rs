@@ -6,8 +6,14 @@ use crate::leaf::testing::{TENANT, batch, blocks, filter, spans};
 use crate::leaf::tests::query;
 use crate::store::{Engine, PartitionCatalog, StoreView, testing as store};
 use bytes::Bytes;
+use common_model::ids::SpanId;
+use common_model::otlp::encode::protobuf;
+use common_model::span::Span;
+use common_model::time::UnixNanos;
+use common_model::value::Attribute;
 use common_plan::contract::QueryContext;
-use common_plan::query::{Column, QueryPlan, QueryShape, SpanFilter, TraceOrder};
+use common_plan::query::text_filter::TextFilter;
+use common_plan::query::{Column, CompareOp, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
 use futures::StreamExt as _;
 use proptest::prelude::*;
 use std::collections::BTreeSet;
@@ -35,11 +41,11 @@ proptest! {
             }
         }
         let EncodedGroupFilter { filter: group_filter, shards } = builder.finish(0);
-        let mut lookup = |token: Token| group_filter.lookup(token, |shard| Ok(shards[shard as usize].clone())).unwrap();
+        let lookup = |token: Token| group_filter.lookup(token, |shard| Ok(shards[shard as usize].clone())).unwrap();
         for filter in &filters {
             let compiled = RowFilter::compile(filter).unwrap();
             let Some(condition) = TokenCondition::new(&compiled) else { continue };
-            let kept = condition.select(BlockMask::MAX, &mut lookup);
+            let kept = condition.matching_blocks(&group_filter, lookup);
             for (position, block) in group.iter().enumerate() {
                 let found = compiled.select(&mut block.rows(CachePolicy::Fill), TENANT, &[]).unwrap();
                 let has_match = found.is_some_and(|rows| !rows.is_empty());
@@ -130,5 +136,62 @@ async fn queries_open_only_the_blocks_that_have_a_value() {
             };
             assert_eq!(count_opened_blocks(&engine, &plan).await, expected, "{plan:?}");
         }
+    }
+}
+
+#[tokio::test]
+async fn integers_words_and_durations_rule_out_blocks() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = store::open(dir.path(), &[]);
+    for block in 0..7u64 {
+        let span = |number: u64| Span {
+            trace_id: store::trace_id(number),
+            span_id: SpanId([1; 8]),
+            start: store::noon(),
+            end: UnixNanos(store::noon().0 + number),
+            status_message: format!("order n{number} failed").into(),
+            attributes: vec![
+                Attribute::new("id", number as i64),
+                match number % 2 {
+                    0 => Attribute::new("mixed", number as i64),
+                    _ => Attribute::new("mixed", number.to_string()),
+                },
+            ],
+            ..Span::default()
+        };
+        let spans: Vec<Span> = (0..10)
+            .map(|row| span(row * 10 + block))
+            .chain([span(101 + block)])
+            .collect();
+        store::write(&engine, protobuf(&spans).into()).await.unwrap();
+        engine.force_flush().await.unwrap();
+    }
+    store::cover_all_blocks(&engine);
+
+    let test = |key: &str, predicate| SpanFilter::Test(Column::span(key), predicate);
+    let equals = |number: i64| Predicate::Compare(CompareOp::Equal, number.into());
+    let phrase = |text: &str| Predicate::Field(TextFilter::Phrase(text.into()));
+    let message = |text| SpanFilter::Test(Column::Field(SpanField::StatusMessage), phrase(text));
+    let at_least = |min| SpanFilter::Test(Column::Field(SpanField::Duration), Predicate::Int { min, max: 999 });
+    for (filter, limit, expected) in [
+        (test("id", equals(42)), 100, 1),
+        (test("id", equals(49)), 100, 0),
+        (test("id", phrase("42")), 100, 1),
+        (test("id", Predicate::Exists), 100, 7),
+        (test("mixed", equals(42)), 100, 1),
+        (message("n42 failed"), 100, 1),
+        (message("nowhere"), 100, 0),
+        (message("failed"), 100, 7),
+        (at_least(106), 100, 2),
+        (at_least(108), 100, 0),
+        (SpanFilter::All, 1, 1),
+    ] {
+        let order = TraceOrder::Slowest;
+        let plan = QueryPlan {
+            filter,
+            shape: QueryShape::Ranking { limit, order },
+            ..store::all_spans_query()
+        };
+        assert_eq!(count_opened_blocks(&engine, &plan).await, expected, "{plan:?}");
     }
 }

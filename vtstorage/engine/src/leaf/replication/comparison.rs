@@ -117,7 +117,7 @@ fn fingerprint(view: &StoreView, blocks: &[&StoredBlock], slots: u16) -> u64 {
             hasher.update(&range.start.to_be_bytes());
             hasher.update(&range.end.to_be_bytes());
         }
-        for tenant in &block.summary.tenants {
+        for tenant in block.summary.tenants.iter() {
             hasher.update(&[view.retains(*tenant, block.day).into()]);
         }
     }

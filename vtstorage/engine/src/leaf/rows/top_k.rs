@@ -7,7 +7,7 @@ use crate::leaf::fanout;
 use crate::leaf::filter::FieldBound;
 use crate::leaf::query::LeafQuery;
 use common_model::value::AttrValue;
-use common_plan::query::{Column, RowOrder, SpanField};
+use common_plan::query::{Column, RowOrder, SpanField, TraceOrder};
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::ops::ControlFlow;
@@ -25,16 +25,14 @@ pub(super) fn find_top_rows(
         RowOrder::ByNumber { column, descending } => (column.clone(), *descending),
         RowOrder::Newest | RowOrder::Any => (Column::Field(SpanField::Start), true),
     };
-    let heads = query.candidate_heads().cloned().map(ScanSource::Head);
-    let blocks = query.candidate_blocks()?.into_iter().map(ScanSource::Block);
-    let mut sources: Vec<ScanSource> = heads.chain(blocks).collect();
-    match (&column, descending) {
-        (Column::Field(SpanField::Duration), true) => sources.sort_by_key(|s| Reverse(s.max_duration())),
-        _ => sources.sort_by_key(|source| Reverse(source.max_start())),
-    }
+    let mut heads: Vec<ScanSource> = query.candidate_heads().cloned().map(ScanSource::Head).collect();
+    heads.sort_by_key(|head| Reverse(head.max_start()));
+    let blocks = query.candidate_blocks_in(match (&column, descending) {
+        (Column::Field(SpanField::Duration), true) => TraceOrder::Slowest,
+        _ => TraceOrder::Newest,
+    })?;
     let scan = Arc::new(TopRowsScan {
         query: query.clone(),
-        sources: sources.into(),
         column,
         descending,
         limit,
@@ -43,14 +41,9 @@ pub(super) fn find_top_rows(
             reserved_bytes: 0,
         }),
     });
-    // The first source usually yields a threshold that prunes most of the others.
-    if !scan.sources.is_empty() && scan.scan_source(0)?.is_continue() {
-        let shared = scan.clone();
-        let remaining_sources = scan.sources.len() - 1;
-        fanout::for_each(&query.pool, query.pool.threads(), remaining_sources, move |index| {
-            shared.scan_source(index + 1)
-        })?;
-    }
+    let mut sources = Vec::new();
+    scan.scan_in_order(heads.into_iter(), &mut sources)?;
+    scan.scan_in_order(blocks.map(ScanSource::Block), &mut sources)?;
     let found = std::mem::replace(
         &mut *scan.found.lock(),
         TopRowsState {
@@ -59,13 +52,12 @@ pub(super) fn find_top_rows(
         },
     );
     query.context.release(found.reserved_bytes);
-    Ok((scan.sources.clone(), found.top.into_rows()))
+    Ok((sources.into(), found.top.into_rows()))
 }
 
 /// Shared state of the threads that scan sources for the top rows.
 struct TopRowsScan {
     query: Arc<LeafQuery>,
-    sources: Arc<[ScanSource]>,
     column: Column,
     descending: bool,
     limit: usize,
@@ -78,11 +70,24 @@ struct TopRowsState {
 }
 
 impl TopRowsScan {
-    /// Adds the top rows of the source at `index`. Breaks if neither it nor any later source can contribute.
-    fn scan_source(&self, index: usize) -> Result<ControlFlow<()>, StorageError> {
-        let Some(source) = self.sources.get(index) else {
-            return Ok(ControlFlow::Break(()));
-        };
+    /// Scans sources until the rest cannot contribute. Rows refer to them by their index in `taken`.
+    fn scan_in_order(
+        self: &Arc<Self>,
+        sources: impl Iterator<Item = ScanSource>,
+        taken: &mut Vec<ScanSource>,
+    ) -> Result<(), StorageError> {
+        let numbered = sources.map(|source| {
+            taken.push(source.clone());
+            (taken.len() - 1, source)
+        });
+        let scan = self.clone();
+        fanout::for_each_in_order(&self.query.pool, numbered, move |(index, source)| {
+            scan.scan_source(*index, source)
+        })
+    }
+
+    /// Adds the top rows of a source. Breaks if neither it nor any later source can contribute.
+    fn scan_source(&self, index: usize, source: &ScanSource) -> Result<ControlFlow<()>, StorageError> {
         let threshold = self.found.lock().top.threshold();
         if self.can_stop(threshold, source) {
             return Ok(ControlFlow::Break(()));

@@ -7,14 +7,15 @@
 //! not grow with the range.
 //!
 //! `window` determines on which days to search for the other spans of a candidate, and `locate` finds them there.
-//! `prefilter` and `structural` rule out most traces block by block. `batches` splits the remaining traces into batches
-//! that fit into memory, and `load` reads the columns that the conditions need. If few traces have the requested root,
-//! `required` finds them directly. `pieces` splits a trace that does not fit into memory by itself.
+//! `prefilter`, `parent_join` and `structural` rule out most traces block by block. `batches` splits the remaining
+//! traces into batches that fit into memory, and `load` reads the columns that the conditions need. If few traces have
+//! the requested root, `required` finds them directly. `pieces` splits a trace that does not fit into memory.
 
 mod batches;
 mod groups;
 mod load;
 mod locate;
+mod parent_join;
 mod pieces;
 mod prefilter;
 mod required;

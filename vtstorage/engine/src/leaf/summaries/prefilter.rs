@@ -2,10 +2,11 @@
 //!
 //! A trace that is in a single block is tested by [`StructuralFilter`]. For a trace that is split over several blocks,
 //! each block reports which of the required spans its part contains. Each part also reports its earliest start and
-//! latest end, which give the duration of the trace.
+//! latest end, which give the duration of the trace. Its number of rows is known without any read.
 
 use super::load::{self, TraceRowRuns};
 use super::locate::{BlockTraceParts, TracePart};
+use super::parent_join::ParentJoin;
 use super::structural::StructuralFilter;
 use crate::leaf::fanout;
 use crate::leaf::filter::RowFilter;
@@ -13,8 +14,10 @@ use crate::leaf::query::LeafQuery;
 use common_model::value::AttrValue;
 use common_plan::contract::QueryError;
 use common_plan::query::eval::{ColumnValue, CompiledFilter, matches};
-use common_plan::query::traces::{RelationMode, SpanSelector, SpanSetStage, candidate_filter};
-use common_plan::query::{Column, ColumnAccess, SpanExpr, SpanFilter, TraceField};
+use common_plan::query::traces::{
+    RelationMode, SpanSelector, SpanSetAggregate, SpanSetScalar, SpanSetStage, candidate_filter,
+};
+use common_plan::query::{Column, ColumnAccess, CompareOp, SpanExpr, SpanFilter, TraceField};
 use parking_lot::Mutex;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
@@ -24,11 +27,15 @@ use vtstorage_format::rows::{RowSet, RowSource as _};
 
 /// Necessary conditions for a trace to match.
 pub(super) struct TracePrefilter {
+    /// Tests the traces that remain after `structural`, which is cheaper but cannot relate spans in different blocks.
+    parent_join: Option<Arc<ParentJoin>>,
     structural: Option<StructuralFilter>,
     /// Each filter must match some span of the trace. Each has one bit in [`TraceEvidence::seen_spans`].
     required_spans: Vec<RowFilter>,
     /// Conditions that the duration of the trace must all satisfy.
     duration_conditions: Vec<CompiledFilter>,
+    /// A trace with fewer rows cannot match.
+    min_spans: usize,
 }
 
 /// The facts collected from one or more parts of a trace.
@@ -83,16 +90,12 @@ impl TracePrefilter {
     pub(super) fn new(filter: &SpanFilter, stages: &[SpanSetStage]) -> Result<Option<Self>, QueryError> {
         let mut required = vec![filter];
         add_required_by_stages(stages, &mut required);
+        let parent_join = ParentJoin::new(stages)?.map(Arc::new);
         let structural = StructuralFilter::new(filter, stages)?;
 
         let mut required_spans = Vec::new();
         if structural.is_some() {
-            // Every candidate is already known to have a span that matches this filter.
-            let already_matched = candidate_filter(filter, stages);
-            let conditions = required.iter().map(|filter| candidate_filter(filter, &[]));
-            let unchecked =
-                conditions.filter(|condition| *condition != SpanFilter::All && *condition != already_matched);
-            for condition in unchecked.take(u32::BITS as usize) {
+            for condition in other_required_spans(filter, stages).take(u32::BITS as usize) {
                 required_spans.push(RowFilter::compile(&condition)?);
             }
         }
@@ -101,11 +104,14 @@ impl TracePrefilter {
         for filter in required {
             add_duration_conditions(filter, &mut duration_conditions)?;
         }
-        let is_useful = structural.is_some() || !duration_conditions.is_empty();
+        let min_spans = stages.iter().filter_map(min_span_count).max().unwrap_or(0);
+        let is_useful = structural.is_some() || !duration_conditions.is_empty() || min_spans > 1;
         Ok(is_useful.then_some(Self {
+            parent_join,
             structural,
             required_spans,
             duration_conditions,
+            min_spans,
         }))
     }
 
@@ -117,6 +123,42 @@ impl TracePrefilter {
         blocks: &Arc<Vec<BlockTraceParts>>,
         is_in_heads: &[bool],
     ) -> Result<Vec<bool>, StorageError> {
+        let mut row_counts = vec![0; is_in_heads.len()];
+        for part in blocks.iter().flat_map(|block| &block.parts) {
+            if let Some(count) = row_counts.get_mut(part.trace as usize) {
+                *count += part.rows.len();
+            }
+        }
+        let counts = row_counts.into_iter().zip(is_in_heads);
+        let mut is_kept: Vec<bool> = counts
+            .map(|(rows, in_heads)| *in_heads || rows >= self.min_spans)
+            .collect();
+        if self.structural.is_some() || !self.duration_conditions.is_empty() {
+            for (is_kept, evidence) in is_kept.iter_mut().zip(self.read_evidence(query, blocks, is_in_heads)?) {
+                *is_kept &= self.may_match(&evidence);
+            }
+        }
+        if let Some(join) = &self.parent_join {
+            let is_undecided = |part: &TracePart| is_kept[part.trace as usize] && !is_in_heads[part.trace as usize];
+            let undecided = blocks.iter().filter_map(|BlockTraceParts { block, parts }| {
+                let parts: Vec<TracePart> = parts.iter().filter(|part| is_undecided(part)).cloned().collect();
+                let block = block.clone();
+                (!parts.is_empty()).then_some(BlockTraceParts { block, parts })
+            });
+            let joined = join.survivors(query, &Arc::new(undecided.collect()), is_in_heads.len())?;
+            for ((is_kept, is_joined), in_heads) in is_kept.iter_mut().zip(joined).zip(is_in_heads) {
+                *is_kept &= is_joined || *in_heads;
+            }
+        }
+        Ok(is_kept)
+    }
+
+    fn read_evidence(
+        self: &Arc<Self>,
+        query: &Arc<LeafQuery>,
+        blocks: &Arc<Vec<BlockTraceParts>>,
+        is_in_heads: &[bool],
+    ) -> Result<Vec<TraceEvidence>, StorageError> {
         let mut part_counts: Vec<u8> = is_in_heads.iter().map(|in_heads| u8::from(*in_heads)).collect();
         for part in blocks.iter().flat_map(|block| &block.parts) {
             if let Some(count) = part_counts.get_mut(part.trace as usize) {
@@ -155,7 +197,7 @@ impl TracePrefilter {
             Ok(ControlFlow::Continue(()))
         })?;
         let evidence = std::mem::take(&mut *evidence.lock());
-        Ok(evidence.iter().map(|evidence| self.may_match(evidence)).collect())
+        Ok(evidence)
     }
 
     fn may_match(&self, evidence: &TraceEvidence) -> bool {
@@ -217,6 +259,33 @@ impl TracePrefilter {
             }
         }
         Ok(evidence)
+    }
+}
+
+/// Returns filters that must each match some span of a trace, except the one that every candidate is known to match.
+fn other_required_spans<'q>(filter: &'q SpanFilter, stages: &'q [SpanSetStage]) -> impl Iterator<Item = SpanFilter> {
+    let mut required = vec![filter];
+    add_required_by_stages(stages, &mut required);
+    let already_matched = candidate_filter(filter, stages);
+    let conditions = required.into_iter().map(|filter| candidate_filter(filter, &[]));
+    conditions.filter(move |condition| *condition != SpanFilter::All && *condition != already_matched)
+}
+
+/// Returns how many spans a set needs to pass a stage, if that compares their count with an integer.
+fn min_span_count(stage: &SpanSetStage) -> Option<usize> {
+    let SpanSetStage::Where {
+        left: SpanSetScalar::Aggregate(SpanSetAggregate::Count, _),
+        op,
+        right: SpanSetScalar::Value(AttrValue::Int(count)),
+    } = stage
+    else {
+        return None;
+    };
+    let count = usize::try_from(*count).ok()?;
+    match op {
+        CompareOp::Greater => count.checked_add(1),
+        CompareOp::AtLeast | CompareOp::Equal => Some(count),
+        CompareOp::Less | CompareOp::AtMost | CompareOp::NotEqual => None,
     }
 }
 

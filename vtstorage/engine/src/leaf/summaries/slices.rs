@@ -13,7 +13,6 @@ use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryContext;
 use common_plan::query::TraceOrder;
 use parking_lot::Mutex;
-use std::cmp::Reverse;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -64,9 +63,6 @@ impl SourceSlice {
     pub(super) fn split_sources(query: &LeafQuery, first_traces: usize) -> Result<Vec<Arc<Self>>, StorageError> {
         let max_traces = Self::max_traces(query);
         let mut capacity = first_traces.min(max_traces);
-        let mut blocks = query.candidate_blocks()?;
-        blocks.sort_by_key(|block| Reverse(block.summary.max_start));
-
         let mut slices = Vec::new();
         let mut slice = Self::empty();
         for head in query.candidate_heads() {
@@ -74,7 +70,7 @@ impl SourceSlice {
             slice.trace_count += head.batch.rows.len().div_ceil(SPANS_PER_TRACE);
             slice.extend_range(query, head.min_start, head.max_start);
         }
-        for block in blocks {
+        for block in query.candidate_blocks_in(TraceOrder::Newest)? {
             let traces = block.summary.traces as usize;
             if !slice.blocks.is_empty() && slice.trace_count + traces > capacity {
                 slices.push(std::mem::replace(&mut slice, Self::empty()).finish());

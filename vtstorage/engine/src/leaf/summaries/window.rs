@@ -86,13 +86,7 @@ impl TraceWindow {
 
     /// Returns the blocks in the window that have spans of the plan's tenant, ordered by day and id.
     pub(in crate::leaf) fn blocks(self, query: &LeafQuery) -> Vec<Arc<StoredBlock>> {
-        let has_tenant = |block: &StoredBlock| block.summary.tenants.binary_search(&query.tenant()).is_ok();
-        let partitions = query.view.partitions_within(self.0);
-        partitions
-            .flat_map(|partition| &partition.blocks)
-            .filter(|block| self.overlaps(block) && has_tenant(block))
-            .cloned()
-            .collect()
+        query.view.blocks_overlapping(query.tenant(), self.0)
     }
 
     /// Returns the blocks in the window that may hold spans of `traces`, ordered by day and id. These are all blocks of
@@ -102,14 +96,19 @@ impl TraceWindow {
         query: &Arc<LeafQuery>,
         traces: &[TraceId],
     ) -> Result<Vec<BlockWithTraces>, StorageError> {
-        let blocks = self.blocks(query);
         // Each partition has its own index, in which each trace has to be looked up.
-        let lookups = traces.len() * blocks.chunk_by(|a, b| a.day == b.day).count();
-        if lookups < blocks.len() * query.index.lookups_per_block_scan() {
+        let partitions = query.view.partitions_within(self.0);
+        let has_tenant = partitions.filter(|partition| !partition.blocks.of_tenant(query.tenant()).is_empty());
+        let lookups = traces.len() * has_tenant.count();
+        let mut blocks = query.view.blocks_newest_first(query.tenant(), self.0);
+        if blocks
+            .nth(lookups / query.index.lookups_per_block_scan().max(1))
+            .is_some()
+        {
             return self.look_up(query, traces);
         }
         let scanned = |block| BlockWithTraces { block, traces: None };
-        Ok(blocks.into_iter().map(scanned).collect())
+        Ok(self.blocks(query).into_iter().map(scanned).collect())
     }
 
     fn look_up(self, query: &Arc<LeafQuery>, traces: &[TraceId]) -> Result<Vec<BlockWithTraces>, StorageError> {

@@ -32,6 +32,7 @@ use crate::store::disk::partition::{Partition, PartitionState};
 use crate::store::disk::partitions::{create, destroy, put_state};
 use crate::store::disk::summary_record::SummaryRecord;
 use crate::store::disk::{families, keys};
+use crate::store::memory::block_list::BlockList;
 use crate::store::memory::heads::HeadManager;
 use crate::store::memory::view::{PartitionMap, PartitionView};
 use crate::store::rollups::RollupStore;
@@ -181,10 +182,11 @@ impl BlockSet {
             self.delete_partition(day)?;
         }
         let partition = create(&self.context.rocks, &self.context.environment.failpoints, day)?;
-        let catalog = Arc::new(PartitionCatalog::new(self.context.config.storage_max_names_per_service));
+        let max_names = self.context.config.storage_max_names_per_service;
+        let catalog = Arc::new(PartitionCatalog::in_index(self.context.rocks.clone(), day, max_names));
         let view = PartitionView {
             day,
-            blocks: Vec::new(),
+            blocks: BlockList::default(),
             chunk_bytes: BTreeMap::new(),
             catalog,
             partition: partition.clone(),
@@ -319,12 +321,14 @@ impl BlockSet {
         for block in new {
             if let Some(view) = partitions.get_mut(&block.day) {
                 let view = Arc::make_mut(view);
-                let index = view.blocks.partition_point(|known| known.id < block.id);
                 let mut stored = StoredBlock::new(block.id, block.day, &block.header, self.chunks.clone());
                 stored.superseded = block.superseded.clone();
+                if let Some(previous) = view.blocks.last() {
+                    stored.summary.share_tenants(&previous.summary);
+                }
                 self.chunks.cache_header(block.id, block.header.clone());
                 view.chunk_bytes.insert(block.id, block.chunk_bytes);
-                view.blocks.insert(index, Arc::new(stored));
+                view.blocks.insert(Arc::new(stored));
             }
         }
     }
@@ -338,7 +342,10 @@ impl BlockSet {
                 header: block.header.clone(),
                 chunks: self.chunks.clone(),
             };
-            if let Err(error) = block.warm_up() {
+            // A merge may have replaced it already.
+            if let Err(error) = block.warm_up()
+                && self.current_block(block.day, block.id).is_some()
+            {
                 tracing::warn!(
                     %error,
                     day = %block.day,

@@ -24,16 +24,14 @@ impl BlockSet {
     pub(crate) fn remove_unused_names(&self, day: Date, tenant: TenantId) -> Result<(), StorageError> {
         let current_partition = || self.heads.partitions().get(&day).cloned();
         let Some(view) = current_partition() else { return Ok(()) };
-        let service_names = |service: Arc<str>| {
-            let names = view.catalog.names(tenant, &service).into_iter();
-            names.map(move |(name, _)| (service.clone(), name))
-        };
-        let mut unused: ServiceSpanNames = view
-            .catalog
-            .services(tenant)
-            .into_iter()
-            .flat_map(service_names)
-            .collect();
+        let mut unused = ServiceSpanNames::new();
+        for service in view.catalog.services(tenant) {
+            match view.catalog.names(tenant, &service) {
+                // Queries cannot read these names either, and the other work of the caller must go on.
+                Err(error) if error.is_corruption() => self.record_index_corruption(day, &error),
+                names => unused.extend(names?.into_iter().map(|(name, _)| (service.clone(), name))),
+            }
+        }
         let mut visited = HashSet::new();
         self.exclude_used_names(&view, tenant, &mut unused, &mut visited)?;
         if unused.is_empty() {
@@ -55,10 +53,10 @@ impl BlockSet {
             .iter()
             .for_each(|key| batch.delete_cf(&index, key));
         self.context.rocks.write(batch)?;
-        for (service, name) in &unused {
-            view.catalog.remove(tenant, service, name);
-        }
-        Ok(())
+        let services: HashSet<&str> = unused.iter().map(|(service, _)| &**service).collect();
+        services
+            .into_iter()
+            .try_for_each(|service| view.catalog.recount(tenant, service))
     }
 
     /// Removes from `unused` the names that occur in blocks not yet `visited`.

@@ -75,7 +75,8 @@ impl BlockSet {
         let mut traces: Vec<(u64, usize)> = hashes.iter().copied().zip(0..).collect();
         traces.sort_unstable();
         let mut found = vec![Vec::new(); hashes.len()];
-        for partition in view.partitions().rev() {
+        let partitions = view.partitions().rev();
+        for partition in partitions.filter(|partition| !partition.blocks.of_tenant(tenant).is_empty()) {
             match self.lookup_in_partition(partition, tenant, &traces) {
                 Err(error) if error.is_corruption() => {
                     // Without the index, any block may hold any trace.
@@ -172,7 +173,7 @@ fn is_dense(partition: &PartitionView, traces: &[(u64, usize)]) -> bool {
     let (Some((first, _)), Some((last, _))) = (traces.first(), traces.last()) else {
         return false;
     };
-    let spans: f64 = partition.blocks.iter().map(|block| f64::from(block.summary.rows)).sum();
+    let spans = partition.blocks.stats().rows as f64;
     let key_fraction = (last - first) as f64 / u64::MAX as f64;
     traces.len() > 1 && spans / SPANS_PER_TRACE * key_fraction < traces.len() as f64 * STEPS_PER_SEEK
 }

@@ -4,10 +4,10 @@
 use crate::store::blocks::BlockSet;
 use crate::store::control::background;
 use crate::store::control::context::StoreContext;
-use crate::store::disk::keys;
 use crate::store::disk::partition::Partition;
+use crate::store::disk::{families, keys};
 use common_model::date::Date;
-use rocksdb::{IteratorMode, ReadOptions};
+use rocksdb::{IteratorMode, ReadOptions, WriteBatch};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +22,9 @@ const READAHEAD_BYTES: usize = 256 << 10;
 /// Number of index bytes to read between two pauses.
 const BYTES_BETWEEN_PAUSES: u64 = 1 << 20;
 
+/// A restart repeats at most this many items of a pass.
+const ITEMS_BETWEEN_SAVES: usize = 64;
+
 /// The items that a pass has yet to read.
 #[derive(Debug, Default)]
 struct ScrubPass {
@@ -33,6 +36,17 @@ struct ScrubPass {
 enum ScrubItem {
     Block(Date, BlockId),
     Index(Date),
+}
+
+impl ScrubItem {
+    /// Returns a number that ascends during a pass.
+    fn position(self) -> u64 {
+        let (day, within_day) = match self {
+            Self::Block(day, id) => (day, id.0 as u32),
+            Self::Index(day) => (day, u32::MAX),
+        };
+        u64::from(day.0) << 32 | u64::from(within_day)
+    }
 }
 
 /// Verifies stored data, and quarantines what is corrupt.
@@ -50,7 +64,7 @@ impl Scrubber {
     /// Main loop of the scrubber thread.
     pub(crate) fn run(&self) {
         background::lower_thread_priority();
-        let mut pass = self.next_pass();
+        let mut pass = self.resumed_pass();
         let mut pause = Duration::ZERO;
         while self.blocks.corruption().signal.wait(pause) {
             self.check_suspects();
@@ -65,6 +79,9 @@ impl Scrubber {
                         pass = self.next_pass();
                         PASS_INTERVAL
                     } else {
+                        if pass.remaining.len().is_multiple_of(ITEMS_BETWEEN_SAVES) {
+                            self.save_position(item.position());
+                        }
                         let done = 1.0 - pass.remaining.len() as f64 / pass.total_items.max(1) as f64;
                         metrics::gauge!("vt_scrub_progress_ratio").set(done);
                         Duration::from_secs_f64(bytes as f64 / rate)
@@ -108,7 +125,39 @@ impl Scrubber {
         }
     }
 
+    /// Returns the rest of the pass that the last process began. A pass over a large store takes days, so it would
+    /// otherwise never reach the newer partitions of a node that restarts more often.
+    fn resumed_pass(&self) -> ScrubPass {
+        let mut pass = self.next_pass();
+        // The file that stopped RocksDB may be anywhere.
+        if !self.blocks.corruption().is_suspect() {
+            let saved = self.saved_position();
+            pass.remaining.retain(|item| saved == 0 || item.position() > saved);
+        }
+        pass
+    }
+
+    fn saved_position(&self) -> u64 {
+        self.context.rocks.meta_number(keys::SCRUB_POSITION).unwrap_or_default()
+    }
+
+    fn save_position(&self, position: u64) {
+        let rocks = &self.context.rocks;
+        if rocks.is_full() || position == self.saved_position() {
+            return;
+        }
+        let saved = rocks.family(families::META).and_then(|meta| {
+            let mut batch = WriteBatch::default();
+            batch.put_cf(&meta, keys::SCRUB_POSITION, position.to_be_bytes());
+            rocks.write(batch)
+        });
+        if let Err(error) = saved {
+            tracing::debug!(%error, "cannot save the position of the scrub");
+        }
+    }
+
     fn end_pass(&self, pass: &ScrubPass) {
+        self.save_position(0);
         self.context.counters.scrubs.increment();
         metrics::gauge!("vt_scrub_progress_ratio").set(1.0);
         tracing::debug!(parts = pass.total_items, "finished scrubbing all stored data");
@@ -278,5 +327,34 @@ impl Scrubber {
             }
         }
         Ok(bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::testing::{message, open, spans, write};
+
+    #[tokio::test]
+    async fn a_pass_resumes_after_a_restart_and_the_next_one_is_whole() {
+        let dir = tempfile::tempdir().unwrap();
+        let start = || {
+            let engine = open(dir.path(), &["--storage.scrubBytesPerSecond=0"]);
+            let scrubber = Scrubber::new(engine.inner.context.clone(), engine.inner.blocks.clone());
+            (engine, scrubber)
+        };
+        let (engine, scrubber) = start();
+        for block in 0..3 {
+            write(&engine, message("shop", spans(block * 10, 10, 2))).await.unwrap();
+            engine.force_flush().await.unwrap();
+        }
+        scrubber.save_position(scrubber.resumed_pass().remaining[1].position());
+        drop((scrubber, engine));
+
+        let (_engine, scrubber) = start();
+        let pass = scrubber.resumed_pass();
+        assert_eq!((pass.remaining.len(), pass.total_items), (2, 4));
+        scrubber.end_pass(&pass);
+        assert_eq!(scrubber.resumed_pass().remaining.len(), 4);
     }
 }

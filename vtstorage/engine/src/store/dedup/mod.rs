@@ -170,7 +170,8 @@ fn supersede(found: &FoundRecords, mut indices: Vec<usize>, outcome: &mut DedupO
         MergedSpan::Record(complete) => Some(found.records.get(complete)?.clone()),
         MergedSpan::New(span) => Some(*span),
     };
-    let rows = indices.iter().filter_map(|index| found.rows.get(*index));
-    outcome.superseded.extend(rows.cloned());
+    for index in indices {
+        outcome.supersede(found.rows.get(index)?.clone(), found.records.get(index)?.start.day());
+    }
     replacement.map(|span| (earliest, span))
 }

@@ -59,9 +59,9 @@ impl SpanDeduplicator {
                     None => continue,
                 };
                 merged.entry(found.epochs[joinable[0]]).or_default().push(span);
-                outcome
-                    .superseded
-                    .extend(joinable.iter().map(|index| found.rows[*index].clone()));
+                for &index in joinable {
+                    outcome.supersede(found.rows[index].clone(), found.records[index].start.day());
+                }
                 findings.merged_spans += joinable.len() as u64 - 1;
             }
         }

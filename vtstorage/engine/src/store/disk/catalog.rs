@@ -1,10 +1,17 @@
 //! The catalog of one partition: services, span names and span kinds, with the times when they were first and last
-//! seen. It is held entirely in memory and persisted incrementally. It does not depend on blocks.
+//! seen. Only the services are in memory: names with ids in them would take more memory than their spans take disk
+//! space. It does not depend on blocks.
 
+use super::catalog_entries::CatalogEntries;
+use super::keys;
+use super::partition::Partition;
+use super::rocks::RocksStore;
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use parking_lot::RwLock;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::CatalogEntry;
 
 /// When a span name was first and last seen, in nanoseconds. The times are rounded outward to `SEEN_RESOLUTION`,
@@ -44,15 +51,18 @@ pub struct SpanName {
     pub kind: i32,
 }
 
-/// Span names and kinds, borrowed from the incoming entries.
-type IncomingNames<'a> = BTreeMap<(&'a str, i32), SeenInterval>;
+/// Approximate memory of a service with a name of usual length.
+const BYTES_PER_SERVICE: usize = 160;
 
-type NamesByService = BTreeMap<Arc<str>, BTreeMap<SpanName, SeenInterval>>;
+/// The span kinds of a service, each with the number of its names.
+type NameCounts = Vec<(i32, usize)>;
 
 /// The catalog entries that a flush adds or updates. They are persisted first, then applied.
 #[derive(Debug, Default)]
 pub(crate) struct CatalogChange {
     pub(crate) entries: Vec<(TenantId, Arc<str>, SpanName, SeenInterval)>,
+    /// The indexes of the `entries` that the catalog does not have yet.
+    added: Vec<usize>,
     /// Number of names that were rejected because of a limit.
     pub(crate) rejected: u64,
 }
@@ -60,17 +70,42 @@ pub(crate) struct CatalogChange {
 /// Services and span names of the blocks of one partition.
 #[derive(Debug)]
 pub struct PartitionCatalog {
-    tenants: RwLock<HashMap<TenantId, NamesByService>>,
+    tenants: RwLock<HashMap<TenantId, BTreeMap<Arc<str>, NameCounts>>>,
+    entries: CatalogEntries,
     max_names: usize,
 }
 
 impl PartitionCatalog {
-    /// Creates an empty catalog that holds up to `max_names` span names per service.
+    /// Creates an empty catalog in memory that holds up to `max_names` span names per service.
     pub(crate) fn new(max_names: usize) -> Self {
         Self {
             tenants: RwLock::default(),
+            entries: CatalogEntries::Memory(RwLock::default()),
             max_names,
         }
+    }
+
+    /// Creates the catalog of a stored partition. Unless that is new, call [`Self::load`] next.
+    pub(crate) fn in_index(rocks: Arc<RocksStore>, day: Date, max_names: usize) -> Self {
+        let family = Partition::new(day).index;
+        Self {
+            entries: CatalogEntries::Index { rocks, family },
+            ..Self::new(max_names)
+        }
+    }
+
+    /// Finds the stored services. After an error, the catalog has those that were found.
+    pub(crate) fn load(&self) -> Result<(), StorageError> {
+        self.entries.scan(&[keys::NAME], |key, value| {
+            match (keys::parse_name(key), keys::parse_seen_value(value)) {
+                (Some((tenant, service, name)), Some(_)) => self.count_name(tenant, service, name.kind),
+                _ => tracing::error!("skipping an unreadable catalog entry"),
+            }
+        })
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.tenants.read().values().map(BTreeMap::len).sum::<usize>() * BYTES_PER_SERVICE
     }
 
     /// Returns the tenants that have entries.
@@ -89,85 +124,115 @@ impl PartitionCatalog {
             .unwrap_or_default()
     }
 
-    /// The span names of a service, ascending, with when they were seen.
-    pub fn names(&self, tenant: TenantId, service: &str) -> Vec<(SpanName, SeenInterval)> {
+    /// Reads the span names of a service, with when they were seen.
+    pub fn names(&self, tenant: TenantId, service: &str) -> Result<Vec<(SpanName, SeenInterval)>, StorageError> {
+        let mut names = Vec::new();
+        for (kind, _) in self.name_counts(tenant, service) {
+            let name = Arc::default();
+            let prefix = keys::name(tenant, service, &SpanName { name, kind });
+            self.entries.scan(&prefix, |key, value| {
+                let name = keys::parse_name(key).map(|(_, _, name)| name);
+                names.extend(name.zip(keys::parse_seen_value(value)));
+            })?;
+        }
+        Ok(names)
+    }
+
+    fn name_counts(&self, tenant: TenantId, service: &str) -> NameCounts {
         let tenants = self.tenants.read();
-        let names = tenants.get(&tenant).and_then(|services| services.get(service));
-        names
-            .map(|names| names.iter().map(|(name, seen)| (name.clone(), *seen)).collect())
-            .unwrap_or_default()
+        let counts = tenants.get(&tenant).and_then(|services| services.get(service));
+        counts.cloned().unwrap_or_default()
     }
 
     /// Computes the change that `entries` would make to this catalog.
     pub(crate) fn compute_change<'a>(&self, entries: impl Iterator<Item = &'a CatalogEntry>) -> CatalogChange {
-        let tenants = self.tenants.read();
         let mut change = CatalogChange::default();
-        let mut added: HashMap<(TenantId, &str), IncomingNames<'_>> = HashMap::new();
+        let mut incoming = BTreeMap::new();
         for entry in entries {
             if entry.service.len().max(entry.name.len()) > MAX_NAME_BYTES {
                 change.rejected += 1;
                 continue;
             }
+            let name = SpanName {
+                name: entry.name.as_str().into(),
+                kind: entry.kind,
+            };
             let seen = SeenInterval::rounded(entry.first_seen, entry.last_seen);
-            let names = added.entry((entry.tenant, &entry.service)).or_default();
-            names
-                .entry((&entry.name, entry.kind))
-                .and_modify(|s| *s = s.union(seen))
-                .or_insert(seen);
+            let key = keys::name(entry.tenant, &entry.service, &name);
+            let (_, _, all_seen) = incoming.entry(key).or_insert((entry, name, seen));
+            *all_seen = all_seen.union(seen);
         }
-        for ((tenant, service), names) in added {
-            let known = tenants
-                .get(&tenant)
-                .and_then(|services| services.get_key_value(service));
-            let service: Arc<str> = known.map_or_else(|| service.into(), |(service, _)| service.clone());
-            let mut remaining_capacity = self.max_names.saturating_sub(known.map_or(0, |(_, names)| names.len()));
-            for ((name, kind), seen) in names {
-                let name = SpanName {
-                    name: name.into(),
-                    kind,
-                };
-                match known.and_then(|(_, names)| names.get(&name)) {
-                    Some(before) if before.union(seen) == *before => {}
-                    Some(before) => change.entries.push((tenant, service.clone(), name, before.union(seen))),
-                    None if remaining_capacity > 0 => {
-                        remaining_capacity -= 1;
-                        change.entries.push((tenant, service.clone(), name, seen));
-                    }
-                    None => change.rejected += 1,
+        // A damaged index must not stop flushes, and the scrubber reports it. The names are then written again.
+        let stored = self
+            .entries
+            .get_all(incoming.keys().map(Vec::as_slice), keys::parse_seen_value);
+        let is_readable = stored.is_ok();
+        let stored = stored.unwrap_or_else(|_| vec![None; incoming.len()]);
+        let is_first_of_kind = |entry: &CatalogEntry| {
+            let counts = self.name_counts(entry.tenant, &entry.service);
+            counts.iter().all(|(kind, _)| *kind != entry.kind)
+        };
+        let mut totals: HashMap<(TenantId, &str), usize> = HashMap::new();
+        for ((entry, name, seen), before) in incoming.into_values().zip(stored) {
+            let seen = before.map_or(seen, |before| before.union(seen));
+            if before.is_none() {
+                let total = totals.entry((entry.tenant, &entry.service)).or_insert_with(|| {
+                    let counts = self.name_counts(entry.tenant, &entry.service);
+                    counts.iter().map(|(_, count)| count).sum()
+                });
+                if *total >= self.max_names {
+                    change.rejected += 1;
+                    continue;
                 }
+                *total += 1;
+                if is_readable || is_first_of_kind(entry) {
+                    change.added.push(change.entries.len());
+                }
+            }
+            if before != Some(seen) {
+                change
+                    .entries
+                    .push((entry.tenant, entry.service.as_str().into(), name, seen));
             }
         }
         change
     }
 
-    /// Restores a persisted entry.
-    pub(crate) fn restore(&self, tenant: TenantId, service: Arc<str>, name: SpanName, seen: SeenInterval) {
-        self.apply(CatalogChange {
-            entries: vec![(tenant, service, name, seen)],
-            rejected: 0,
-        });
+    fn count_name(&self, tenant: TenantId, service: Arc<str>, kind: i32) {
+        let mut tenants = self.tenants.write();
+        let counts = tenants.entry(tenant).or_default().entry(service).or_default();
+        match counts.iter_mut().find(|(known, _)| *known == kind) {
+            Some((_, count)) => *count += 1,
+            None => counts.push((kind, 1)),
+        }
     }
 
-    /// Removes a deleted name, and also its service if it was the last name.
-    pub(crate) fn remove(&self, tenant: TenantId, service: &str, name: &SpanName) {
+    /// Counts the names of a service again after some were deleted, and removes the service if none is left. The caller
+    /// must hold the commit lock.
+    pub(crate) fn recount(&self, tenant: TenantId, service: &str) -> Result<(), StorageError> {
+        let names = self.names(tenant, service)?;
+        let by_kind = names.chunk_by(|(a, _), (b, _)| a.kind == b.kind);
+        let counts: NameCounts = by_kind.map(|names| (names[0].0.kind, names.len())).collect();
         let mut tenants = self.tenants.write();
-        let Some(services) = tenants.get_mut(&tenant) else {
-            return;
-        };
-        if let Some(names) = services.get_mut(service) {
-            names.remove(name);
-            if names.is_empty() {
-                services.remove(service);
-            }
+        let services = tenants.entry(tenant).or_default();
+        if counts.is_empty() {
+            services.remove(service);
+        } else {
+            services.insert(service.into(), counts);
         }
+        Ok(())
     }
 
     /// Applies a change that has been persisted.
     pub(crate) fn apply(&self, change: CatalogChange) {
-        let mut tenants = self.tenants.write();
-        for (tenant, service, name, seen) in change.entries {
-            let services = tenants.entry(tenant).or_default();
-            services.entry(service).or_default().insert(name, seen);
+        for (tenant, service, name, _) in change.added.iter().filter_map(|index| change.entries.get(*index)) {
+            self.count_name(*tenant, service.clone(), name.kind);
+        }
+        if let CatalogEntries::Memory(entries) = &self.entries {
+            for (tenant, service, name, seen) in change.entries {
+                let key = keys::name(tenant, &service, &name);
+                entries.write().insert(key, keys::seen_value(seen).into());
+            }
         }
     }
 }
@@ -210,7 +275,7 @@ mod tests {
             kind: 2,
         };
         assert_eq!(
-            catalog.names(TenantId(1), "a"),
+            catalog.names(TenantId(1), "a").unwrap(),
             [(
                 name,
                 SeenInterval {
@@ -229,7 +294,7 @@ mod tests {
             (2, 1)
         );
         assert_eq!(add(&catalog, &[entry("a", "w", 1), entry("b", "w", 1)]), (1, 1));
-        assert_eq!(catalog.names(TenantId(1), "a").len(), 2);
+        assert_eq!(catalog.names(TenantId(1), "a").unwrap().len(), 2);
         assert_eq!(add(&catalog, &[entry(&"x".repeat(5_000), "w", 1)]), (0, 1));
     }
 }

@@ -72,6 +72,12 @@ impl ChunkStore {
         }
     }
 
+    pub(crate) fn resize_caches(&self, sizes: CacheBudget) {
+        self.cache.set_capacity(sizes.chunks);
+        self.pages.set_capacity(sizes.pages);
+        self.headers.set_capacity(sizes.headers);
+    }
+
     /// Returns the size of the cached headers.
     pub(crate) fn header_bytes(&self) -> usize {
         usize::try_from(self.headers.weight()).unwrap_or(usize::MAX)

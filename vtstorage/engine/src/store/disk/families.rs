@@ -39,8 +39,11 @@ pub(super) const FIXED: [&str; 7] = [META, WAL, SEEN, QUARANTINE, HINTS, HINT_IN
 /// The fixed families that are read in full at every start.
 pub(crate) const READ_AT_START: [&str; 6] = [META, WAL, SEEN, QUARANTINE, HINT_INDEX, EVENTS];
 
-/// Minimum and maximum number of files that RocksDB keeps open. Each takes about 10 KiB of memory.
+/// Minimum and maximum number of files that RocksDB keeps open.
 const OPEN_FILES_RANGE: (i32, i32) = (256, 4_096);
+/// An open file pins about this much of its index in the block cache, even if that is full.
+const PINNED_BYTES_PER_FILE: usize = 40 * KIB;
+
 /// Base-2 logarithm of the number of block cache shards.
 const CACHE_SHARD_BITS: i32 = 2;
 
@@ -58,11 +61,13 @@ pub(crate) fn write_buffer_bytes(config: &StorageConfig) -> usize {
     share.as_usize().min(WRITE_BUFFER_BYTES)
 }
 
-/// Returns half of the process's open file limit, clamped to a reasonable range. Reopening a file costs several reads.
-fn max_open_files() -> i32 {
+/// Returns as many files as half of the process's limit and the block cache allow, clamped to a reasonable range.
+/// Reopening a file costs several reads.
+fn max_open_files(cache_bytes: usize) -> i32 {
     let (min, max) = OPEN_FILES_RANGE;
     let half = common_base::open_files::limit() / 2;
-    i32::try_from(half).unwrap_or(max).clamp(min, max)
+    let count = half.min((cache_bytes / PINNED_BYTES_PER_FILE) as u64);
+    i32::try_from(count).unwrap_or(max).clamp(min, max)
 }
 
 /// With less free space at startup, RocksDB does not flush its log to files during recovery, because they might not
@@ -73,7 +78,7 @@ const MIN_FREE_BYTES_FOR_RECOVERY_FLUSH: u64 = 256 * MIB as u64;
 /// for six hours.
 const OBSOLETE_FILE_SEARCH_PERIOD: Duration = Duration::from_secs(300);
 
-pub(super) fn database_options(free_bytes: u64) -> Result<Options, StorageError> {
+pub(super) fn database_options(free_bytes: u64, cache_bytes: usize) -> Result<Options, StorageError> {
     // Preallocated log space would count as used disk space.
     let text = format!(
         "allow_fallocate=false;avoid_flush_during_recovery={}",
@@ -83,7 +88,7 @@ pub(super) fn database_options(free_bytes: u64) -> Result<Options, StorageError>
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_max_background_jobs(2);
-    options.set_max_open_files(max_open_files());
+    options.set_max_open_files(max_open_files(cache_bytes));
     options.set_max_total_wal_size(MAX_ROCKSDB_LOG_BYTES);
     options.set_recycle_log_file_num(0);
     options.set_manifest_preallocation_size(64 * KIB);

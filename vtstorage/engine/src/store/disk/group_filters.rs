@@ -7,8 +7,9 @@ use super::keys;
 use super::partition::Partition;
 use super::rocks::RocksStore;
 use common_model::date::Date;
+use hashbrown::HashMap;
 use parking_lot::Mutex;
-use rocksdb::WriteBatch;
+use rocksdb::{ReadOptions, WriteBatch};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -38,6 +39,10 @@ impl StoredFilter {
         })
     }
 
+    fn shard_key(&self, shard: u32) -> Vec<u8> {
+        keys::filter_shard(self.id, self.filter.shard_count(), shard)
+    }
+
     /// True if one of its shards could not be read.
     pub(crate) fn is_damaged(&self) -> bool {
         self.is_damaged.load(Ordering::Relaxed)
@@ -55,12 +60,12 @@ pub(crate) struct PartitionFilters {
     pub(crate) filters: Vec<Arc<StoredFilter>>,
     /// Ascending by block: the index of its filter, and its position in that filter.
     blocks: Vec<(BlockId, u32, u8)>,
-    /// The ids of records that are damaged or of another version.
-    unreadable: Vec<u64>,
+    /// True if a record is damaged or of another version.
+    pub(crate) has_unreadable_records: bool,
 }
 
 impl PartitionFilters {
-    fn new(mut filters: Vec<Arc<StoredFilter>>, unreadable: Vec<u64>) -> Self {
+    fn new(mut filters: Vec<Arc<StoredFilter>>, has_unreadable_records: bool) -> Self {
         filters.sort_by_key(|stored| stored.filter.blocks.first().copied());
         let mut blocks = Vec::with_capacity(filters.iter().map(|stored| stored.filter.blocks.len()).sum());
         for (stored, index) in filters.iter().zip(0u32..) {
@@ -71,7 +76,7 @@ impl PartitionFilters {
         Self {
             filters,
             blocks,
-            unreadable,
+            has_unreadable_records,
         }
     }
 
@@ -88,10 +93,6 @@ impl PartitionFilters {
 
     pub(crate) fn newest_block(&self) -> Option<BlockId> {
         self.blocks.last().map(|entry| entry.0)
-    }
-
-    pub(crate) fn has_unreadable_records(&self) -> bool {
-        !self.unreadable.is_empty()
     }
 }
 
@@ -115,18 +116,18 @@ impl GroupFilterStore {
             return Ok(loaded.clone());
         }
         let mut filters = Vec::new();
-        let mut unreadable = Vec::new();
+        let mut has_unreadable_records = false;
         self.rocks
             .scan(&Partition::new(day).index, &[keys::GROUP_FILTER], |key, value| {
-                if let Some(id) = keys::parse_group_filter(key) {
+                if let Some(id) = keys::parse_group_filter(key).filter(|id| *id != keys::FILTER_MARKER_ID) {
                     match GroupFilter::from_bytes(value) {
                         Some(filter) => filters.push(StoredFilter::new(id, day, filter)),
-                        None => unreadable.push(id),
+                        None => has_unreadable_records = true,
                     }
                 }
                 Ok(())
             })?;
-        let loaded = Arc::new(PartitionFilters::new(filters, unreadable));
+        let loaded = Arc::new(PartitionFilters::new(filters, has_unreadable_records));
         // Another thread may have loaded and changed them in the meantime.
         Ok(self.partitions.lock().entry(day).or_insert(loaded).clone())
     }
@@ -149,6 +150,40 @@ impl GroupFilterStore {
         found.inspect_err(|_| stored.mark_damaged()).unwrap_or(BlockMask::MAX)
     }
 
+    /// Like [`Self::lookup`], for all filters of a partition that have as many shards as `stored`, by their id. Leaves
+    /// out those that it cannot read.
+    pub(crate) fn lookup_all(
+        &self,
+        partition: &PartitionFilters,
+        stored: &StoredFilter,
+        token: Token,
+    ) -> HashMap<u64, BlockMask> {
+        let mut found = HashMap::new();
+        let Some(shard) = stored.filter.shard_of(token) else {
+            return found;
+        };
+        let shard_count = stored.filter.shard_count();
+        let all = partition.filters.iter().map(|other| (other.id, &other.filter));
+        let filters: HashMap<_, _> = all.filter(|(_, filter)| filter.shard_count() == shard_count).collect();
+        let bytes = filters.values().map(|filter| filter.bytes).sum::<u64>() / u64::from(shard_count);
+        let mut options = ReadOptions::default();
+        // Shards vary in size, and have keys.
+        options.set_readahead_size((bytes + bytes / 4) as usize);
+        let prefix = keys::filter_shard_prefix(shard_count, shard);
+        let index = Partition::new(stored.day).index;
+        let scanned = self.rocks.scan_with(&index, &prefix, options, |key, shard| {
+            let id = keys::parse_u64(key.get(prefix.len()..).unwrap_or_default())?;
+            if let Some(filter) = filters.get(&id) {
+                found.insert(id, filter.search_shard(shard, token)?);
+            }
+            Ok(())
+        });
+        if let Err(error) = scanned {
+            tracing::debug!(%error, day = %stored.day, "cannot read all group filters of a partition");
+        }
+        found
+    }
+
     /// Adds the contents of a filter to `builder`.
     pub(crate) fn add_to(&self, builder: &mut GroupFilterBuilder, stored: &StoredFilter) -> Result<(), StorageError> {
         let added = builder.add_filter(&stored.filter, |shard| self.read_shard(stored, shard));
@@ -157,7 +192,7 @@ impl GroupFilterStore {
 
     fn read_shard(&self, stored: &StoredFilter, shard: u32) -> Result<Vec<u8>, StorageError> {
         let index = self.rocks.family(&Partition::new(stored.day).index)?;
-        let value = self.rocks.db().get_cf(&index, keys::filter_shard(stored.id, shard))?;
+        let value = self.rocks.db().get_cf(&index, stored.shard_key(shard))?;
         value.ok_or_else(|| StorageError::corrupt("group filter", "a shard is missing"))
     }
 
@@ -173,8 +208,8 @@ impl GroupFilterStore {
         self.replace(day, &removed, None)
     }
 
-    /// Atomically deletes the filters with these ids and all unreadable records, and stores a new filter. The caller
-    /// must hold the commit lock.
+    /// Atomically deletes the filters with these ids, and stores a new filter. If a record is unreadable, its shards
+    /// are unknown, so all filters are deleted. The caller must hold the commit lock.
     pub(crate) fn replace(
         &self,
         day: Date,
@@ -184,17 +219,20 @@ impl GroupFilterStore {
         let current = self.partition(day)?;
         let index = self.rocks.family(&Partition::new(day).index)?;
         let mut batch = WriteBatch::default();
-        for &id in &current.unreadable {
-            batch.delete_cf(&index, keys::group_filter(id));
-            batch.delete_range_cf(&index, keys::filter_shard(id, 0), keys::filter_shard(id, u32::MAX));
+        let mut existing = current.filters.as_slice();
+        if current.has_unreadable_records {
+            for prefix in [keys::GROUP_FILTER, keys::FILTER_SHARD] {
+                batch.delete_range_cf(&index, [prefix], [prefix + 1]);
+            }
+            existing = &[];
         }
-        let mut filters = Vec::with_capacity(current.filters.len() + 1);
-        for stored in &current.filters {
+        let mut filters = Vec::with_capacity(existing.len() + 1);
+        for stored in existing {
             if removed.contains(&stored.id) {
                 batch.delete_cf(&index, keys::group_filter(stored.id));
                 // Range tombstones would slow down every lookup of a trace.
                 for shard in 0..stored.filter.shard_count() {
-                    batch.delete_cf(&index, keys::filter_shard(stored.id, shard));
+                    batch.delete_cf(&index, stored.shard_key(shard));
                 }
             } else {
                 filters.push(stored.clone());
@@ -205,15 +243,21 @@ impl GroupFilterStore {
             let id = xxh3_64(&blocks);
             batch.put_cf(&index, keys::group_filter(id), filter.to_bytes()?);
             for (bytes, shard) in shards.into_iter().zip(0u32..) {
-                batch.put_cf(&index, keys::filter_shard(id, shard), bytes);
+                batch.put_cf(&index, keys::filter_shard(id, filter.shard_count(), shard), bytes);
             }
             filters.push(StoredFilter::new(id, day, filter));
         }
         if batch.is_empty() {
             return Ok(());
         }
+        let marker = keys::group_filter(keys::FILTER_MARKER_ID);
+        if filters.is_empty() {
+            batch.delete_cf(&index, marker);
+        } else {
+            batch.put_cf(&index, marker, []);
+        }
         self.rocks.write(batch)?;
-        let changed = Arc::new(PartitionFilters::new(filters, Vec::new()));
+        let changed = Arc::new(PartitionFilters::new(filters, false));
         self.partitions.lock().insert(day, changed);
         Ok(())
     }

@@ -10,6 +10,7 @@
 //! | `default` | `mspared` | day u64: while earlier partitions exist, the trash is exempt from the disk usage limits |
 //! | `default` | `mevicted_before` | day u64: a standalone store has dropped earlier partitions for a disk usage limit |
 //! | `default` | `mlog_mark` | number and time of the last sync marker: u64, u64 |
+//! | `default` | `mscrub` | day u32, block u32: the last block that an unfinished scrub has read; 0 if there is none |
 //! | `default` | `musage` version u8 | the large blocks with lower ids have usage records of this version: u64 |
 //! | `default` | `ma` time u64 | the first block created from that time on: u64 |
 //! | `default` | `mthinned` | JSON: the days whose full variant this store has started to delete |
@@ -30,7 +31,7 @@
 //! | `index@…` | `b` block u32 | block summary: see `summary_record` |
 //! | `index@…` | `d` epoch u32, group u64 | version, the digests of a group of blocks: see `digest_records` |
 //! | `index@…` | `f` id u64 | version, a group filter: see `vtstorage_format::block::group_filter` |
-//! | `index@…` | `g` id u64, shard u32 | a shard of that filter |
+//! | `index@…` | `g` 0 u64, shard count u32, shard u32, id u64 | a shard of that filter |
 //! | `index@…` | `h` block u32 | version, size of the chunks u32, block header |
 //! | `index@…` | `s` block u32 | version, bitmap of the superseded rows in u64 words |
 //! | `index@…` | `t` tenant u64, trace hash u64, block u32 | empty |
@@ -54,6 +55,8 @@ pub(crate) const NEXT_BLOCK: &[u8] = b"mnext_block";
 
 /// Key of the last sync marker.
 pub(crate) const SYNC_MARKER: &[u8] = b"mlog_mark";
+/// Key of the position at which the scrubber resumes.
+pub(crate) const SCRUB_POSITION: &[u8] = b"mscrub";
 /// Key prefix of the arrival index: see `control::arrivals`.
 pub(crate) const ARRIVAL: &[u8] = b"ma";
 /// A key that never exists. Deleting it is a write without effect.
@@ -411,8 +414,25 @@ pub(crate) fn parse_group_filter(key: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(key.strip_prefix(&[GROUP_FILTER])?.try_into().ok()?))
 }
 
-pub(crate) fn filter_shard(id: u64, shard: u32) -> Vec<u8> {
-    [&[FILTER_SHARD][..], &id.to_be_bytes(), &shard.to_be_bytes()].concat()
+/// The id of an empty filter record that exists beside all others. Release 0.5 keys shards by the id of their filter.
+/// It deletes a record that it cannot read with the keys under its id, so after a rollback this one takes all shards
+/// along.
+pub(crate) const FILTER_MARKER_ID: u64 = 0;
+
+/// The shards that a token needs are adjacent for all filters of one size, so that one read finds them.
+pub(crate) fn filter_shard_prefix(shard_count: u32, shard: u32) -> Vec<u8> {
+    let marker = FILTER_MARKER_ID.to_be_bytes();
+    [
+        &[FILTER_SHARD][..],
+        &marker,
+        &shard_count.to_be_bytes(),
+        &shard.to_be_bytes(),
+    ]
+    .concat()
+}
+
+pub(crate) fn filter_shard(id: u64, shard_count: u32, shard: u32) -> Vec<u8> {
+    [&filter_shard_prefix(shard_count, shard)[..], &id.to_be_bytes()].concat()
 }
 
 pub(crate) fn trace_prefix(tenant: TenantId, hash: u64) -> [u8; TRACE_PREFIX_LEN] {

@@ -3,6 +3,7 @@
 
 pub(super) mod blocks;
 pub(super) mod catalog;
+mod catalog_entries;
 mod checkpoint;
 pub(super) mod chunks;
 pub(super) mod compaction;

@@ -22,7 +22,7 @@ impl ReadOnlyRocks {
     }
 
     fn open_with_checks(data: &Path, checks_files: bool) -> Result<Self, StorageError> {
-        let mut options = database_options(u64::MAX)?;
+        let mut options = database_options(u64::MAX, usize::MAX)?;
         options.create_if_missing(false);
         options.set_paranoid_checks(checks_files);
         // The default mode would silently ignore all records after a corrupt one.

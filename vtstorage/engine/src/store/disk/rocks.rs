@@ -74,7 +74,7 @@ impl RocksStore {
     ) -> Result<(Self, WalIntegrity), StorageError> {
         let cache = block_cache(cache_bytes);
         let free = DiskSpace::for_path(&directory.data).map_or(u64::MAX, |space| space.free);
-        let mut options = database_options(free)?;
+        let mut options = database_options(free, cache_bytes)?;
         options.set_db_write_buffer_size(write_buffer_bytes);
         let mut names: BTreeSet<String> = FIXED.map(String::from).into();
         if directory.data.join("CURRENT").exists() {

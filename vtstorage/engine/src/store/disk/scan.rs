@@ -1,4 +1,4 @@
-//! RocksDB reads: prefix scans that bypass the block cache, and lookups of single metadata records.
+//! RocksDB reads: prefix scans, and lookups of single metadata records.
 
 use super::families::META;
 use super::keys;
@@ -14,11 +14,22 @@ impl RocksStore {
         &self,
         family: &str,
         prefix: &[u8],
-        mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), StorageError>,
+        visit: impl FnMut(&[u8], &[u8]) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
         let mut options = ReadOptions::default();
-        options.set_total_order_seek(true);
         options.fill_cache(false);
+        self.scan_with(family, prefix, options, visit)
+    }
+
+    /// Like [`Self::scan`], which bypasses the block cache, but with these options.
+    pub(super) fn scan_with(
+        &self,
+        family: &str,
+        prefix: &[u8],
+        mut options: ReadOptions,
+        mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        options.set_total_order_seek(true);
         // Without a bound, RocksDB would read through all deleted entries that follow the prefix.
         options.set_iterate_range(PrefixRange(prefix));
         let mode = IteratorMode::From(prefix, Direction::Forward);

@@ -54,7 +54,7 @@ mod tests {
                 max_start: 8,
                 max_duration: 9,
                 pooled_bytes: 10,
-                tenants: Box::new([TenantId(11)]),
+                tenants: std::sync::Arc::new([TenantId(11)]),
                 tenant_rows: Box::new([3]),
             },
         }

@@ -72,7 +72,13 @@ fn open_directory(
     .map_err(explain_fatal_corruption)?;
     let flushed = recovered.flushed;
     let next_block = BlockId(recovered.next_block);
-    let rollups = RollupStore::open(&rocks.directory().data, config.rollups.clone(), next_block)?.into();
+    let rollups = RollupStore::open(
+        &rocks.directory().data,
+        config.rollups.clone(),
+        config.memory_budget,
+        next_block,
+    )?
+    .into();
     let context = Arc::new(StoreContext::new(config, environment, rocks));
     let inner = StoreInner::new(
         context,

@@ -95,15 +95,15 @@ impl StoreInner {
     pub(crate) fn stats(&self) -> EngineStats {
         let partitions = self.heads.partitions();
         let heads = self.heads.head_stats();
-        let blocks = || partitions.values().flat_map(|view| &view.blocks);
+        let lists = || partitions.values().map(|view| &view.blocks);
+        let superseded: usize = lists().flatten().map(|block| block.superseded.len()).sum();
+        let summary_bytes: usize = lists().map(|list| list.stats().memory_bytes).sum();
         let (active_merges, pending_merges) = self.merges.counts();
         let size = |name: &str| self.rocks.family_size(name);
         EngineStats {
             partitions: partitions.len(),
-            blocks: blocks().count(),
-            rows: blocks()
-                .map(|block| u64::from(block.summary.rows) - block.superseded.len() as u64)
-                .sum(),
+            blocks: lists().map(|list| list.len()).sum(),
+            rows: lists().map(|list| list.stats().rows).sum::<u64>() - superseded as u64,
             head_rows: heads.rows,
             head_bytes: heads.bytes,
             wal_bytes: heads.wal_bytes,
@@ -112,8 +112,7 @@ impl StoreInner {
             memtable_bytes: self.rocks.memtable_size(),
             cached_bytes: self.blocks.chunks().cached_bytes(),
             seen_requests: self.writer.seen_requests(),
-            header_bytes: self.blocks.chunks().header_bytes()
-                + blocks().map(|block| block.summary.memory_bytes()).sum::<usize>(),
+            header_bytes: self.blocks.chunks().header_bytes() + summary_bytes,
             active_merges,
             pending_merges,
             merges: self.context.counters.merges.get(),
@@ -182,11 +181,26 @@ impl StoreInner {
             config.deduplication_bytes(stats.seen_requests) as u64,
             config.deduplication_bytes(config.storage_max_seen_requests) as u64,
         );
+        let metadata_bytes = self.metadata_bytes();
+        publish(
+            MemoryConsumer::Metadata,
+            metadata_bytes,
+            config.memory_budget.share(MemoryConsumer::Metadata).bytes(),
+        );
         publish(
             MemoryConsumer::Caches,
-            stats.cached_bytes + stats.header_bytes as u64 + self.rocks.cached_bytes(),
-            CacheBudget::new(config).total(),
+            stats.cached_bytes + self.blocks.chunks().header_bytes() as u64 + self.rocks.cached_bytes(),
+            CacheBudget::beside_metadata(config, metadata_bytes).total(),
         );
+    }
+
+    /// Returns the memory that grows with the stored data.
+    pub(super) fn metadata_bytes(&self) -> u64 {
+        let partitions = self.heads.partitions();
+        let of_partitions = partitions
+            .values()
+            .map(|view| view.blocks.stats().memory_bytes + view.catalog.memory_bytes());
+        (of_partitions.sum::<usize>() + self.rollups.index().memory_bytes()) as u64
     }
 }
 

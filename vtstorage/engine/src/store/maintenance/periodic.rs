@@ -2,6 +2,7 @@
 //! query references, and gauges.
 
 use crate::store::inner::StoreInner;
+use crate::store::policy::cache_budget::CacheBudget;
 use std::time::{Duration, Instant};
 use vtstorage_disk::error::StorageError;
 
@@ -93,6 +94,8 @@ impl StoreInner {
             Err(StorageError::DiskFull(_)) => {}
             purged => purged?,
         }
+        let cache_sizes = CacheBudget::beside_metadata(&self.context.config, self.metadata_bytes());
+        self.blocks.chunks().resize_caches(cache_sizes);
         self.publish_metrics();
         Ok(())
     }

@@ -11,8 +11,9 @@
 use super::readers::HeadReaders;
 use super::recent::{DuplicateCandidates, RecentSpans};
 use super::view::{HeadBatch, HeadChunk, HeadList, PartitionMap, StoreView, coalesce};
+use common_model::date::Date;
 use parking_lot::{Mutex, RwLock};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -42,13 +43,23 @@ pub(crate) struct HeadLimits {
 #[derive(Debug, Default)]
 pub(crate) struct DedupOutcome {
     /// Rows to supersede, in this batch, in other batches and in blocks.
-    pub(crate) superseded: Vec<(Arc<SupersededRows>, u32)>,
+    superseded: Vec<(Arc<SupersededRows>, u32)>,
+    /// The days on which the spans of these rows start.
+    superseded_days: BTreeSet<Date>,
     /// The joined spans that replace several of these rows, in one batch per epoch.
     pub(crate) joined: Vec<HeadBatch>,
     /// Size of the joined spans in the WAL.
     pub(crate) wal_bytes: u64,
     /// Number of records whose span already had another record.
     pub(crate) duplicates: u64,
+}
+
+impl DedupOutcome {
+    /// Adds a row whose span starts on `day`.
+    pub(crate) fn supersede(&mut self, row: (Arc<SupersededRows>, u32), day: Date) {
+        self.superseded.push(row);
+        self.superseded_days.insert(day);
+    }
 }
 
 #[derive(Debug, Default)]
@@ -70,6 +81,7 @@ struct HeadsAndBlocks {
     sealed: VecDeque<Arc<SealedHead>>,
     partitions: Arc<PartitionMap>,
     revision: DedupRevision,
+    last_superseded: Arc<BTreeMap<Date, DedupRevision>>,
 }
 
 /// The total size of all heads.
@@ -243,12 +255,26 @@ impl HeadManager {
             rows.add(revision, [*row]);
         }
         let batches = batch.into_iter().chain(dedup_outcome.joined);
-        self.push(batches, wal_bytes + dedup_outcome.wal_bytes, revision)
+        self.push(
+            batches,
+            wal_bytes + dedup_outcome.wal_bytes,
+            revision,
+            dedup_outcome.superseded_days,
+        )
     }
 
-    fn push(&self, batches: impl Iterator<Item = HeadBatch>, wal_bytes: u64, revision: DedupRevision) -> PushOutcome {
+    fn push(
+        &self,
+        batches: impl Iterator<Item = HeadBatch>,
+        wal_bytes: u64,
+        revision: DedupRevision,
+        superseded_days: BTreeSet<Date>,
+    ) -> PushOutcome {
         let mut state = self.state.lock();
         state.revision = revision;
+        for day in superseded_days {
+            Arc::make_mut(&mut state.last_superseded).insert(day, revision);
+        }
         let open = &mut state.open;
         let mut chunk = None;
         for batch in batches {
@@ -411,6 +437,7 @@ impl HeadManager {
             heads: sealed.chain([state.open.list.clone()]).collect(),
             partitions: state.partitions.clone(),
             revision: state.revision,
+            last_superseded: state.last_superseded.clone(),
             first_start: 0,
             first_days: None,
             variants: None,

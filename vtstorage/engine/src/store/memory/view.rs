@@ -1,6 +1,7 @@
 //! The snapshot that a query reads: an immutable view of the heads and blocks at one moment. It does not depend on how
 //! they were created.
 
+use super::block_list::BlockList;
 use crate::store::disk::catalog::PartitionCatalog;
 use crate::store::disk::partition::Partition;
 use crate::store::policy::first_days::TenantFirstDays;
@@ -125,8 +126,7 @@ pub(crate) fn coalesce(chunk: &[HeadBatch]) -> Option<HeadChunk> {
 #[derive(Clone, Debug)]
 pub struct PartitionView {
     pub day: Date,
-    /// Ascending by id
-    pub blocks: Vec<Arc<StoredBlock>>,
+    pub blocks: BlockList,
     /// Services and span names of the blocks
     pub catalog: Arc<PartitionCatalog>,
     /// Bytes of the blocks' chunks
@@ -144,6 +144,13 @@ impl PartitionView {
     }
 }
 
+/// Views with the same version of a partition see the same rows in its blocks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct PartitionVersion {
+    blocks: u64,
+    last_superseded: Option<DedupRevision>,
+}
+
 /// The blocks of all partitions, by day.
 pub(crate) type PartitionMap = BTreeMap<Date, Arc<PartitionView>>;
 
@@ -154,6 +161,8 @@ pub struct StoreView {
     pub(crate) heads: Vec<HeadList>,
     pub(crate) partitions: Arc<PartitionMap>,
     pub(crate) revision: DedupRevision,
+    /// For each day, the last revision that superseded rows of it.
+    pub(crate) last_superseded: Arc<BTreeMap<Date, DedupRevision>>,
     /// Spans that start before this time, in nanoseconds, are excluded. This is needed because heads contain rows of
     /// any day.
     pub(crate) first_start: u64,
@@ -166,6 +175,13 @@ pub struct StoreView {
 }
 
 impl StoreView {
+    pub(crate) fn version_of(&self, partition: &PartitionView) -> PartitionVersion {
+        PartitionVersion {
+            blocks: partition.blocks.stats().version,
+            last_superseded: self.last_superseded.get(&partition.day).copied(),
+        }
+    }
+
     /// Returns the rows of a block that are not superseded, or `None` if that is all of them.
     pub fn current_rows_of_block(&self, block: &StoredBlock) -> Option<RowSet> {
         Some(block.superseded.as_of(self.revision, block.summary.rows)?.complement())
@@ -215,6 +231,7 @@ impl StoreView {
             heads: Vec::new(),
             partitions: Arc::new(days.collect()),
             revision: self.revision,
+            last_superseded: self.last_superseded.clone(),
             first_start: self.first_start,
             first_days: self.first_days.clone(),
             variants: self.variants.clone(),
@@ -295,7 +312,8 @@ impl StoreView {
         for (day, partition) in all.iter() {
             let visibility = variants.for_day(*day);
             let is_visible = |block: &Arc<StoredBlock>| visibility.includes(selector, block.epoch());
-            if !partition.blocks.iter().all(is_visible) {
+            let mut totals = partition.blocks.stats().by_tenant.values().flatten();
+            if !totals.all(|total| visibility.includes(selector, total.epoch)) {
                 let mut visible = PartitionView::clone(partition);
                 visible.blocks.retain(is_visible);
                 visible
@@ -317,7 +335,7 @@ impl StoreView {
         for (day, blocks) in days {
             let view = PartitionView {
                 day,
-                blocks,
+                blocks: BlockList::from(blocks),
                 catalog: PartitionCatalog::new(0).into(),
                 chunk_bytes: BTreeMap::new(),
                 partition: Partition::new(day).into(),
@@ -354,6 +372,23 @@ impl StoreView {
         self.partitions.values().flat_map(|p| &p.blocks)
     }
 
+    /// Returns the blocks with rows of `tenant` that overlap `range`, by descending latest start.
+    pub(crate) fn blocks_newest_first(
+        &self,
+        tenant: TenantId,
+        range: TimeRange,
+    ) -> impl Iterator<Item = &Arc<StoredBlock>> {
+        let partitions = self.partitions_within(range).rev();
+        partitions.flat_map(move |partition| partition.blocks.newest_first(tenant, range))
+    }
+
+    /// Like [`Self::blocks_newest_first`], ordered by day and id.
+    pub(crate) fn blocks_overlapping(&self, tenant: TenantId, range: TimeRange) -> Vec<Arc<StoredBlock>> {
+        let mut blocks: Vec<_> = self.blocks_newest_first(tenant, range).cloned().collect();
+        blocks.sort_by_cached_key(|block| (block.day, block.id));
+        blocks
+    }
+
     pub fn block(&self, day: Date, id: BlockId) -> Option<&Arc<StoredBlock>> {
         self.partitions.get(&day)?.block(id)
     }
@@ -381,7 +416,7 @@ impl StoreView {
                 day,
                 Arc::new(PartitionView {
                     day,
-                    blocks,
+                    blocks: BlockList::from(blocks),
                     catalog: catalog.clone(),
                     chunk_bytes: BTreeMap::new(),
                     partition,
@@ -392,6 +427,7 @@ impl StoreView {
             heads: vec![list],
             partitions: Arc::new(days.into_iter().map(partition).collect()),
             revision: DedupRevision::FIRST,
+            last_superseded: Arc::default(),
             first_start: 0,
             first_days: None,
             variants: None,

@@ -20,16 +20,23 @@ const MIB: u64 = 1 << 20;
 
 impl CacheBudget {
     pub(crate) fn new(config: &StorageConfig) -> Self {
-        let memory = config.memory_budget.share(MemoryConsumer::Caches).bytes();
-        let size = |flag, divisor| match flag {
-            CacheSize::Auto => memory / divisor / MIB * MIB,
+        Self::beside_metadata(config, 0)
+    }
+
+    /// Returns the sizes that leave room for the metadata of the stored data. The caches keep a quarter of their share.
+    pub(crate) fn beside_metadata(config: &StorageConfig, metadata_bytes: u64) -> Self {
+        let share = config.memory_budget.share(MemoryConsumer::Caches).bytes();
+        let memory = share.saturating_sub(metadata_bytes / MIB * MIB).max(share / 4);
+        let size = |flag, auto_bytes: u64| match flag {
+            CacheSize::Auto => auto_bytes / MIB * MIB,
             CacheSize::Bytes(size) => size.bytes(),
         };
         Self {
-            pages: size(config.storage_page_cache_bytes, 2),
-            headers: size(config.storage_header_cache_bytes, 4),
-            chunks: size(config.storage_cache_bytes, 8),
-            blocks: size(config.storage_block_cache_bytes, 8),
+            pages: size(config.storage_page_cache_bytes, memory / 2),
+            headers: size(config.storage_header_cache_bytes, memory / 4),
+            chunks: size(config.storage_cache_bytes, memory / 8),
+            // It holds the indexes of files, of which more data has more.
+            blocks: size(config.storage_block_cache_bytes, share / 8),
         }
     }
 

@@ -53,7 +53,7 @@ fn removal(step: &StepFilter, block: &StoredBlock) -> Result<Option<BlockEdit>, 
     let open = block.open()?;
     let mut reader = open.rows(CachePolicy::NoFill);
     let mut removed = RowSet::empty(block.summary.rows);
-    for tenant in &block.summary.tenants {
+    for tenant in block.summary.tenants.iter() {
         removed.union(&step.tenant_rows(block, *tenant, &mut reader)?);
     }
     Ok((!removed.is_empty()).then(|| BlockEdit::remove_rows(removed)))

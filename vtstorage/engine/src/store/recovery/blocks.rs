@@ -47,19 +47,12 @@ pub(super) fn load_partition(
     if let Err(error) = superseded {
         handle_index_error(rocks, corruption, day, error)?;
     }
-    let names_scanned = rocks.scan(&partition.index, &[keys::NAME], |key, value| {
-        match (keys::parse_name(key), keys::parse_seen_value(value)) {
-            (Some((tenant, service, name)), Some(seen)) => catalog.restore(tenant, service, name, seen),
-            _ => tracing::error!(%day, "skipping an unreadable catalogue entry"),
-        }
-        Ok(())
-    });
-    if let Err(error) = names_scanned {
+    if let Err(error) = catalog.load() {
         handle_index_error(rocks, corruption, day, error)?;
     }
     Ok(PartitionView {
         day,
-        blocks: loader.blocks.into_values().collect(),
+        blocks: Vec::from_iter(loader.blocks.into_values()).into(),
         catalog: Arc::new(catalog),
         chunk_bytes: loader.chunk_bytes,
         partition,
@@ -113,7 +106,10 @@ impl<'a> BlockLoader<'a> {
         }
     }
 
-    fn add(&mut self, id: BlockId, record: SummaryRecord) {
+    fn add(&mut self, id: BlockId, mut record: SummaryRecord) {
+        if let Some((_, previous)) = self.blocks.last_key_value() {
+            record.summary.share_tenants(&previous.summary);
+        }
         self.chunk_bytes.insert(id, record.chunk_bytes);
         let block = StoredBlock::from_summary(id, self.day, record.summary, self.chunks.clone());
         self.blocks.insert(id, Arc::new(block));

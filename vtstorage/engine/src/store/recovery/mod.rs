@@ -53,7 +53,7 @@ const BLOCK_IDS_SKIPPED_AFTER_LOSS: u64 = 1 << 14;
 
 /// Cleans up unfinished partitions and blocks, and loads the rest.
 pub(crate) fn load(
-    rocks: &RocksStore,
+    rocks: &Arc<RocksStore>,
     chunks: &Arc<ChunkStore>,
     corruption: &CorruptionTracker,
     config: &StorageConfig,
@@ -75,7 +75,7 @@ pub(crate) fn load(
     let mut partitions = PartitionMap::new();
     let mut summaries = SummaryRecovery::begin(rocks, corruption)?;
     for day in days {
-        let catalog = PartitionCatalog::new(config.storage_max_names_per_service);
+        let catalog = PartitionCatalog::in_index(rocks.clone(), day, config.storage_max_names_per_service);
         let view = load_partition(rocks, chunks, corruption, &mut summaries, day, catalog)?;
         partitions.insert(day, Arc::new(view));
     }

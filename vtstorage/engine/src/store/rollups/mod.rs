@@ -6,17 +6,22 @@
 
 mod replacements;
 mod sampling;
+mod tree;
+
+pub(crate) use tree::{RollupNode, RollupTree, RollupTreeKey};
 
 use super::disk::directory::file_error;
 use super::memory::view::PartitionMap;
 use super::setup::rollup_config::RollupConfig;
+use common_base::memory::{MemoryBudget, MemoryConsumer};
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use parking_lot::Mutex;
 use replacements::BlockReplacement;
 use sampling::RollupSampling;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
@@ -24,16 +29,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::time::Instant;
+use tree::RollupTreeCache;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, BlockLocation};
 use vtstorage_format::rollup::{
-    BlockVersion, RollupContents, RollupHeader, RollupKind, RollupScope, Section, SectionReader, TRAILER_BYTES,
+    BlockKey, RollupContents, RollupHeader, RollupKind, RollupScope, Section, SectionReader, TRAILER_BYTES,
     header_section,
 };
 
 const DIRECTORY: &str = "rollups";
 /// Holds [`RollupIndex::checked_before`] as a decimal number.
 const CHECKED_FILE: &str = "checked";
+
+/// Approximate memory of the levels, slots and settings of a rollup.
+const HEAP_BYTES_PER_ROLLUP: usize = 512;
 
 /// A rollup file.
 #[derive(Debug)]
@@ -48,22 +57,72 @@ pub(crate) struct Rollup {
 
 impl Rollup {
     /// Returns all blocks that the rollup has data from.
-    fn sources(&self) -> impl Iterator<Item = &BlockVersion> {
-        let partners = self.scope.context.iter().flat_map(|context| &context.partners);
-        self.scope.blocks.iter().chain(partners)
+    fn sources(&self) -> impl Iterator<Item = BlockKey> {
+        let partners = self
+            .scope
+            .context
+            .iter()
+            .flat_map(|context| context.partners.keys().iter());
+        self.scope.blocks.keys().iter().chain(partners)
+    }
+
+    fn partition(&self) -> (TenantId, Date) {
+        (self.scope.tenant, self.scope.starts.start.day())
+    }
+
+    fn memory_bytes(&self) -> usize {
+        size_of::<Self>() + HEAP_BYTES_PER_ROLLUP + self.scope.blocks.keys().heap_bytes()
     }
 }
 
 /// A snapshot of the existing rollups. Some may be outdated.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RollupIndex {
-    pub(crate) by_tenant: BTreeMap<TenantId, Vec<Arc<Rollup>>>,
+    /// No list is empty. A list is replaced only if it changes.
+    pub(crate) by_partition: BTreeMap<(TenantId, Date), Arc<Vec<Arc<Rollup>>>>,
     /// No local block with a lower id has late spans of the traces in these rollups.
     pub(crate) checked_before: BlockId,
     /// When slots were last dropped from a block.
     pub(crate) last_discard: Option<Instant>,
     /// The most recent block replacements, oldest first.
     replacements: VecDeque<Arc<BlockReplacement>>,
+}
+
+impl RollupIndex {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<Rollup>> {
+        self.by_partition.values().flat_map(|rollups| rollups.iter())
+    }
+
+    fn in_days(&self, tenant: TenantId, first: Date, last: Date) -> impl Iterator<Item = &Arc<Rollup>> {
+        let partitions = self.by_partition.range((tenant, first)..=(tenant, last));
+        partitions.flat_map(|(_, rollups)| rollups.iter())
+    }
+
+    fn of_tenant(&self, tenant: TenantId) -> impl Iterator<Item = &Arc<Rollup>> {
+        self.in_days(tenant, Date::MIN, Date::MAX)
+    }
+
+    /// Adds a rollup, in place of an earlier version of it.
+    fn insert(&mut self, rollup: Arc<Rollup>) {
+        let rollups = Arc::make_mut(self.by_partition.entry(rollup.partition()).or_default());
+        match rollups.binary_search_by_key(&rollup.number, |known| known.number) {
+            Ok(position) => rollups[position] = rollup,
+            Err(position) => rollups.insert(position, rollup),
+        }
+    }
+
+    fn remove(&mut self, rollup: &Rollup) {
+        if let Some(rollups) = self.by_partition.get_mut(&rollup.partition()) {
+            Arc::make_mut(rollups).retain(|known| known.number != rollup.number);
+            if rollups.is_empty() {
+                self.by_partition.remove(&rollup.partition());
+            }
+        }
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.all().map(|rollup| rollup.memory_bytes()).sum()
+    }
 }
 
 /// Taken before a build reads its blocks. An erasure invalidates it, so that the erased data cannot be stored again.
@@ -82,6 +141,9 @@ pub(crate) struct RollupStore {
     directory: PathBuf,
     pub(crate) config: RollupConfig,
     pub(crate) sampling: RollupSampling,
+    pub(crate) trees: RollupTreeCache,
+    /// The memory for the headers. See [`Self::first_affordable_day`].
+    memory_limit: u64,
     /// Held while files are written or deleted. Acquired after the commit lock of the blocks, and before `index`.
     writer: Mutex<WriterState>,
     index: Mutex<Arc<RollupIndex>>,
@@ -93,7 +155,12 @@ pub(crate) struct RollupStore {
 
 impl RollupStore {
     /// Loads the headers, and deletes the files that cannot be used. `next_block` is the id of the store's next block.
-    pub(crate) fn open(data: &Path, config: RollupConfig, next_block: BlockId) -> Result<Self, StorageError> {
+    pub(crate) fn open(
+        data: &Path,
+        config: RollupConfig,
+        memory: MemoryBudget,
+        next_block: BlockId,
+    ) -> Result<Self, StorageError> {
         let directory = data.join(DIRECTORY);
         let checked = fs::read_to_string(directory.join(CHECKED_FILE));
         let checked_before = BlockId(checked.ok().and_then(|text| text.parse().ok()).unwrap_or_default());
@@ -111,15 +178,17 @@ impl RollupStore {
                 index.checked_before = checked_before;
             } else if let Some(rollup) = load(&path).filter(|rollup| is_usable(&rollup.scope)) {
                 writer.next_number = writer.next_number.max(rollup.number.saturating_add(1));
-                let rollups = index.by_tenant.entry(rollup.scope.tenant).or_default();
-                rollups.push(rollup.into());
+                index.insert(rollup.into());
             } else {
                 remove_file(&path)?;
             }
         }
-        let newest = index.by_tenant.values().flatten().max_by_key(|rollup| rollup.number);
+        let newest = index.all().max_by_key(|rollup| rollup.number);
         let sampling = newest.map(|rollup| rollup.scope.sampling.clone()).unwrap_or_default();
+        let memory_limit = memory.share(MemoryConsumer::Metadata).bytes() / 8;
         Ok(Self {
+            trees: RollupTreeCache::new(memory_limit / 3),
+            memory_limit,
             directory,
             config,
             sampling: RollupSampling::new(sampling),
@@ -137,19 +206,31 @@ impl RollupStore {
     /// Returns the numbers of a tenant's rollups of one kind.
     pub(crate) fn numbers(&self, tenant: TenantId, kind: RollupKind) -> BTreeSet<u64> {
         let index = self.index();
-        let all = index.by_tenant.get(&tenant).into_iter().flatten();
+        let all = index.of_tenant(tenant);
         let of_kind = all.filter(|rollup| rollup.scope.kind == kind);
         of_kind.map(|rollup| rollup.number).collect()
     }
 
+    /// Returns the day from which on the headers fill their memory, or [`Date::MIN`] if they do not. Earlier partitions
+    /// get no rollups. A day's own rollups do not count against it, so none is built only to be deleted.
+    pub(crate) fn first_affordable_day(&self) -> Date {
+        let mut by_day: BTreeMap<Date, u64> = BTreeMap::new();
+        for rollup in self.index().all() {
+            *by_day.entry(rollup.scope.starts.start.day()).or_default() += rollup.memory_bytes() as u64;
+        }
+        let mut total = 0;
+        for (day, bytes) in by_day.into_iter().rev() {
+            total += bytes;
+            if total > self.memory_limit {
+                return day;
+            }
+        }
+        Date::MIN
+    }
+
     /// Returns the total size of the files.
     pub(crate) fn bytes(&self) -> u64 {
-        self.index()
-            .by_tenant
-            .values()
-            .flatten()
-            .map(|rollup| rollup.bytes)
-            .sum()
+        self.index().all().map(|rollup| rollup.bytes).sum()
     }
 
     fn path(&self, rollup: &Rollup) -> PathBuf {
@@ -194,12 +275,11 @@ impl RollupStore {
             return Err(file_error(&path, &error));
         }
         let rollup = Arc::new(self.catch_up(rollup));
-        let new = &rollup.scope;
-        self.update_index(|index| index.by_tenant.entry(new.tenant).or_default().push(rollup.clone()));
-        let blocks: HashSet<BlockVersion> = new.blocks.iter().copied().collect();
-        self.remove_locked(&writer, |old| {
-            old.number != rollup.number && is_displaced(&old.scope, new, &blocks)
-        })
+        let (tenant, day) = rollup.partition();
+        let mut displaced: Vec<_> = self.index().in_days(tenant, day, day).cloned().collect();
+        displaced.retain(|old| is_displaced(&old.scope, &rollup.scope));
+        self.update_index(|index| index.insert(rollup));
+        self.delete(&writer, &displaced)
     }
 
     /// Deletes the rollups with these numbers.
@@ -208,48 +288,52 @@ impl RollupStore {
     }
 
     /// Durably deletes every rollup with data from a block that no longer exists, including one that is being built.
-    fn purge(&self, exists: impl Fn(&BlockVersion) -> bool) -> Result<(), StorageError> {
+    fn purge(&self, exists: impl Fn(BlockKey) -> bool) -> Result<(), StorageError> {
         self.cancel_builds();
         self.remove_locked(&self.writer.lock(), |rollup| !rollup.sources().all(&exists))
     }
 
     /// Like [`Self::purge`], for the local blocks that are in none of these partitions.
     pub(crate) fn purge_local(&self, partitions: &PartitionMap) -> Result<(), StorageError> {
-        self.purge(|block| match block.location {
-            BlockLocation::Local(id) => partitions.get(&block.day).is_some_and(|day| day.block(id).is_some()),
+        self.purge(|(day, location)| match location {
+            BlockLocation::Local(id) => partitions.get(&day).is_some_and(|view| view.block(id).is_some()),
             BlockLocation::Cold { .. } => true,
         })
     }
 
     /// Like [`Self::purge`], for the blocks in object storage that are in none of these runs.
     pub(crate) fn purge_cold(&self, run_keys: &BTreeSet<u64>) -> Result<(), StorageError> {
-        self.purge(|block| match block.location {
+        self.purge(|(_, location)| match location {
             BlockLocation::Local(_) => true,
             BlockLocation::Cold { run, .. } => run_keys.contains(&run),
         })
     }
 
-    fn remove_locked(&self, _: &WriterState, is_obsolete: impl Fn(&Rollup) -> bool) -> Result<(), StorageError> {
-        let index = self.index();
-        let obsolete = index.by_tenant.values().flatten().filter(|rollup| is_obsolete(rollup));
-        let mut numbers = BTreeSet::new();
-        // The files go first, so that a failed deletion is tried again.
-        for rollup in obsolete {
-            remove_file(&self.path(rollup))?;
-            numbers.insert(rollup.number);
-        }
-        if numbers.is_empty() {
+    fn remove_locked(&self, writer: &WriterState, is_obsolete: impl Fn(&Rollup) -> bool) -> Result<(), StorageError> {
+        let obsolete: Vec<_> = self
+            .index()
+            .all()
+            .filter(|rollup| is_obsolete(rollup))
+            .cloned()
+            .collect();
+        self.delete(writer, &obsolete)
+    }
+
+    fn delete(&self, _: &WriterState, rollups: &[Arc<Rollup>]) -> Result<(), StorageError> {
+        if rollups.is_empty() {
             return Ok(());
+        }
+        // The files go first, so that a failed deletion is tried again.
+        for rollup in rollups {
+            remove_file(&self.path(rollup))?;
         }
         // A power failure must not bring back erased data, or a rollup that a checked block has made outdated.
         let synced = File::open(&self.directory).and_then(|directory| directory.sync_all());
         ignore_not_found(synced).map_err(|error| file_error(&self.directory, &error))?;
-        self.update_index(|index| {
-            index.by_tenant.retain(|_, rollups| {
-                rollups.retain(|rollup| !numbers.contains(&rollup.number));
-                !rollups.is_empty()
-            });
-        });
+        self.update_index(|index| rollups.iter().for_each(|rollup| index.remove(rollup)));
+        for (tenant, day) in BTreeSet::from_iter(rollups.iter().map(|rollup| rollup.partition())) {
+            self.trees.remove(tenant, day);
+        }
         Ok(())
     }
 
@@ -273,15 +357,12 @@ impl RollupStore {
 
 /// True if `old` has blocks of `new`, and is either of the same tier, or of a higher one and lacks some of them. A
 /// query could not pass a time range from such a rollup down to `new`.
-fn is_displaced(old: &RollupScope, new: &RollupScope, new_blocks: &HashSet<BlockVersion>) -> bool {
-    let is_related = (old.tenant, old.kind) == (new.tenant, new.kind)
-        && old.starts.start.day() == new.starts.start.day()
-        && old.slots == new.slots;
-    if !is_related || old.tier < new.tier {
+fn is_displaced(old: &RollupScope, new: &RollupScope) -> bool {
+    if old.kind != new.kind || old.slots != new.slots || old.tier < new.tier {
         return false;
     }
-    let shared = old.blocks.iter().filter(|block| new_blocks.contains(*block)).count();
-    shared > 0 && (old.tier == new.tier || shared < new_blocks.len())
+    let shared = old.blocks.keys().count_shared(new.blocks.keys());
+    shared > 0 && (old.tier == new.tier || shared < new.blocks.keys().len())
 }
 
 /// Reads the header of a file. Returns `None` if it is not a complete rollup in the current format.

@@ -17,7 +17,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, BlockLocation, StoredBlock};
-use vtstorage_format::rollup::{BlockVersion, RollupHeader, RollupScope, RollupTier, encode_header};
+use vtstorage_format::rollup::{BlockVersion, RollupHeader, RollupScope, RollupTier, VersionSet, encode_header};
 use vtstorage_format::rows::DedupRevision;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -58,7 +58,7 @@ pub(super) struct BlockReplacement {
 impl BlockReplacement {
     /// Returns `scope` in terms of the outputs. Returns `None` if it is unaffected, or does not hold for them.
     fn apply_to(&self, scope: &RollupScope) -> Option<RollupScope> {
-        // A higher tier is cheap to merge again, whereas its long header would be rewritten for every block.
+        // A higher tier is cheap to merge again, whereas its header would be rewritten for every block.
         if scope.tier != RollupTier::Base {
             return None;
         }
@@ -67,7 +67,12 @@ impl BlockReplacement {
             with_tenant.map(|block| block.version).collect()
         };
         let inputs = versions(&self.inputs);
-        let count_in = |blocks: &[BlockVersion]| inputs.iter().filter(|input| blocks.contains(input)).count();
+        let count_in = |blocks: &VersionSet| {
+            inputs
+                .iter()
+                .filter(|input| blocks.keys().contains(input.key()))
+                .count()
+        };
         let counted = count_in(&scope.blocks);
         let partners = scope.context.as_ref().map_or(0, |context| count_in(&context.partners));
         let gains_rows = 0 < counted && counted < inputs.len();
@@ -80,9 +85,11 @@ impl BlockReplacement {
         } else {
             &mut scope.context.as_mut()?.partners
         };
-        blocks.retain(|block| !inputs.contains(block));
-        blocks.extend(versions(&self.outputs));
-        (!scope.blocks.is_empty()).then_some(scope)
+        inputs.into_iter().for_each(|input| blocks.remove(input));
+        versions(&self.outputs)
+            .into_iter()
+            .for_each(|output| blocks.insert(output));
+        (!scope.blocks.keys().is_empty()).then_some(scope)
     }
 
     fn drops_rows_of(&self, scope: &RollupScope) -> bool {
@@ -132,11 +139,7 @@ impl RollupStore {
         };
         let tenants: BTreeSet<&TenantId> = inputs.iter().flat_map(|block| block.summary.tenants.iter()).collect();
         let mut carried = Vec::new();
-        for rollup in tenants
-            .into_iter()
-            .filter_map(|tenant| index.by_tenant.get(tenant))
-            .flatten()
-        {
+        for rollup in tenants.into_iter().flat_map(|tenant| index.of_tenant(*tenant)) {
             if let Some(scope) = replacement.apply_to(&rollup.scope) {
                 carried.push(self.with_scope(rollup, scope));
                 replacement.earlier_rollups.push(rollup.clone());
@@ -146,10 +149,7 @@ impl RollupStore {
         drop(index);
         self.update_index(|index| {
             for rollup in carried {
-                let mut existing = index.by_tenant.get_mut(&rollup.scope.tenant).into_iter().flatten();
-                if let Some(entry) = existing.find(|entry| entry.number == rollup.number) {
-                    *entry = rollup.into();
-                }
+                index.insert(rollup.into());
             }
             if !replacement.dropped_slots.is_empty() {
                 index.last_discard = Some(Instant::now());
@@ -212,15 +212,15 @@ impl RollupStore {
         let current_epoch = Epoch(self.current_epoch.load(Ordering::Relaxed));
         let index = self.index();
         let mut groups: HashMap<BlockId, u64> = HashMap::new();
-        for rollup in index.by_tenant.values().flatten() {
+        for rollup in index.all() {
             let scope = &rollup.scope;
             let is_history = scope.slots.is_some() && scope.epoch.placement_epoch() < current_epoch;
             let is_carried_over = scope.tier == RollupTier::Base && rollup.contents.is_some();
             if !is_history || !is_carried_over || scope.starts.start.day() != day {
                 continue;
             }
-            for block in &scope.blocks {
-                if let BlockLocation::Local(id) = block.location {
+            for (_, location) in scope.blocks.keys().iter() {
+                if let BlockLocation::Local(id) = location {
                     *groups.entry(id).or_default() ^= xxh3_64(&rollup.number.to_le_bytes());
                 }
             }

@@ -308,7 +308,7 @@ async fn unused_span_name_is_removed_from_the_tenant_catalog() {
     let check = |engine: &Engine| {
         let view = engine.view();
         let catalog = &view.partitions().next().unwrap().catalog;
-        let names = |tenant| catalog.names(TenantId(tenant), "shop").len();
+        let names = |tenant| catalog.names(TenantId(tenant), "shop").unwrap().len();
         assert_eq!((names(0), names(1), engine.stats().rows), (1, 2, 16));
     };
     check(&engine);

@@ -32,7 +32,7 @@ async fn replacing_blocks_deletes_their_filters() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open_covered(dir.path()).await;
     let before = filter_entries(&engine);
-    assert_eq!(before.len(), 4, "two records with one shard each");
+    assert_eq!(before.len(), 5, "two records with one shard each, and the marker");
     engine.inner.filter_builder.stop();
     engine.force_merge().await.unwrap();
     assert!(filter_entries(&engine).is_empty());
@@ -50,9 +50,9 @@ async fn unreadable_filters_rule_out_nothing_and_are_rebuilt() {
     {
         let index = engine.inner.rocks.family(&Partition::new(TODAY).index).unwrap();
         let mut batch = WriteBatch::default();
-        batch.put_cf(&index, keys::filter_shard(ids[0], 0), [1, 2]);
+        batch.put_cf(&index, keys::filter_shard(ids[0], 1, 0), [1, 2]);
         batch.put_cf(&index, keys::group_filter(ids[1]), [u8::MAX]);
-        batch.put_cf(&index, keys::filter_shard(ids[1], 9), [1, 2]);
+        batch.put_cf(&index, keys::filter_shard(ids[1], 16, 9), [1, 2]);
         engine.inner.rocks.write(batch).unwrap();
     }
     drop(engine);

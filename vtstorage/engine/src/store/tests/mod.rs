@@ -56,7 +56,7 @@ async fn spans_are_visible_immediately_and_after_flush_and_restart() {
     let partition = engine.view().partitions().next().unwrap().clone();
     assert_eq!(partition.day, TODAY);
     assert_eq!(partition.catalog.services(TenantId(0)), ["shop".into()]);
-    assert_eq!(partition.catalog.names(TenantId(0), "shop").len(), 5);
+    assert_eq!(partition.catalog.names(TenantId(0), "shop").unwrap().len(), 5);
     assert_eq!(partition.catalog.services(TenantId(1)), []);
 }
 

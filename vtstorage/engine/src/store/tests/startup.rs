@@ -170,3 +170,29 @@ async fn idle_store_moves_index_entries_from_the_log_to_a_file() {
     engine.inner.reclaimer.flush_large_indexes().unwrap();
     assert!(engine.inner.rocks.family_size(&Partition::new(TODAY).index) > 0);
 }
+
+#[tokio::test]
+async fn stored_names_count_toward_their_limit_once_after_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    for (limit, first_span, expected_names) in [(3, 0, 3), (3, 10, 3), (4, 20, 4), (9, 30, 5)] {
+        let engine = open(dir.path(), &[&format!("--storage.maxNamesPerService={limit}")]);
+        write(&engine, message("shop", spans(first_span, 10, 2))).await.unwrap();
+        engine.force_flush().await.unwrap();
+        let catalog = engine.view().partitions().next().unwrap().catalog.clone();
+        assert_eq!(catalog.names(Default::default(), "shop").unwrap().len(), expected_names);
+    }
+}
+
+#[tokio::test]
+async fn files_with_only_tombstones_do_not_accumulate() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    for round in 0..12 {
+        write(&engine, message("shop", spans(round * 10, 10, 2))).await.unwrap();
+        engine.force_flush().await.unwrap();
+    }
+    engine.inner.reclaimer.combine_small_files().unwrap();
+    let files = engine.inner.rocks.db().live_files().unwrap();
+    assert!(files.iter().filter(|file| file.column_family_name == "wal").count() <= 4);
+    assert_eq!(engine.stats().rows, 120);
+}

@@ -28,7 +28,7 @@ use dry_run::DryRunWriter;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::{SpanUsage, StoredBlock};
+use vtstorage_format::block::{GroupUsage, SpanUsage, StoredBlock};
 
 /// Upper bound for the size of a trace's index entry. If the files are larger per trace, they still contain entries of
 /// deleted or moved spans, which must not count toward the quotas of the remaining tenants.
@@ -210,39 +210,42 @@ fn bytes_in_headers(partition: &PartitionView) -> u64 {
     all.saturating_sub(bytes_in_chunks(partition))
 }
 
-/// Returns each tenant's share of some blocks.
+/// The usage of blocks is remembered for ranges of this many ids, so a new block changes only the last range.
+const IDS_PER_USAGE_GROUP: u64 = 64;
+
+/// Returns each tenant's share of some blocks. Superseded rows count toward bytes, but not toward spans.
 fn usage_by_tenant<'b>(
     view: &StoreView,
     blocks: impl Iterator<Item = &'b Arc<StoredBlock>>,
 ) -> Result<BTreeMap<TenantId, SpanUsage>, StorageError> {
+    let blocks: Vec<&StoredBlock> = blocks.map(Arc::as_ref).collect();
     let mut tenants: BTreeMap<TenantId, SpanUsage> = BTreeMap::new();
-    for block in blocks {
+    for group in blocks.chunk_by(|a, b| a.id.0 / IDS_PER_USAGE_GROUP == b.id.0 / IDS_PER_USAGE_GROUP) {
         maybe_yield()?;
-        for (tenant, usage) in block.summary.tenants.iter().zip(current_block_usage(view, block)?) {
-            tenants.entry(*tenant).or_default().add(usage);
+        for (tenant, usage) in &GroupUsage::of_blocks(group)?.tenants {
+            tenants.entry(*tenant).or_default().add(*usage);
         }
+    }
+    for block in blocks {
+        subtract_superseded(view, block, &mut tenants);
     }
     Ok(tenants)
 }
 
-/// Returns each tenant's share of a block. Superseded rows count toward bytes, but not toward spans.
-fn current_block_usage(view: &StoreView, block: &StoredBlock) -> Result<Vec<SpanUsage>, StorageError> {
-    let mut usages = match block.tenant_usage() {
-        // A corrupt block is charged to no tenant until it is quarantined. It must not prevent counting all the others.
-        Err(error) if error.is_unreadable_data() => return Ok(Vec::new()),
-        usages => usages?.to_vec(),
+fn subtract_superseded(view: &StoreView, block: &StoredBlock, tenants: &mut BTreeMap<TenantId, SpanUsage>) {
+    let summary = &block.summary;
+    let Some(superseded) = block.superseded.as_of(view.revision, summary.rows) else {
+        return;
     };
-    if let Some(superseded) = block.superseded.as_of(view.revision, block.summary.rows) {
-        let mut rows = superseded.iter().peekable();
-        let mut end = 0;
-        for usage in &mut usages {
-            end += usage.spans;
-            while rows.next_if(|row| u64::from(*row) < end).is_some() {
-                usage.spans -= 1;
-            }
+    let mut rows = superseded.iter().peekable();
+    let mut end = 0;
+    for (tenant, row_count) in summary.tenants.iter().zip(&summary.tenant_rows) {
+        end += row_count;
+        let count = std::iter::from_fn(|| rows.next_if(|row| *row < end)).count();
+        if let Some(usage) = tenants.get_mut(tenant) {
+            usage.spans = usage.spans.saturating_sub(count as u64);
         }
     }
-    Ok(usages)
 }
 
 /// Counts the spans in the heads by tenant and day.

@@ -6,7 +6,7 @@
 mod rice;
 mod token;
 
-pub use token::{SPAN_NAME_KEY, Token};
+pub use token::{SPAN_NAME_KEY, STATUS_MESSAGE_KEY, Token};
 
 use crate::block::BlockId;
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ use token::TOKEN_BITS;
 use vtstorage_disk::error::StorageError;
 
 /// Covers the record, the shards and the meaning of tokens. Filters of other versions are rebuilt.
-const FORMAT_VERSION: u8 = 1;
+const FORMAT_VERSION: u8 = 2;
 
 /// A pair fits into 32 bits: the token, followed by the block's position in the group.
 const POSITION_BITS: u32 = u32::BITS - TOKEN_BITS;
@@ -75,15 +75,26 @@ impl GroupFilter {
         token: Token,
         read_shard: impl FnOnce(u32) -> Result<Vec<u8>, StorageError>,
     ) -> Result<BlockMask, StorageError> {
-        let (word, bit) = wildcard_bit(token);
-        if token.is_wildcard() && self.wildcards[word] & bit == 0 {
-            return Ok(0);
+        match self.shard_of(token) {
+            Some(shard) => self.search_shard(&read_shard(shard)?, token),
+            None => Ok(0),
         }
-        let shard = read_shard(token.0 / self.tokens_per_shard())?;
+    }
+
+    /// Returns the number of the shard for `token`, or `None` if no block has the token. It is the same in all filters
+    /// with the same number of shards.
+    pub fn shard_of(&self, token: Token) -> Option<u32> {
+        let (word, bit) = wildcard_bit(token);
+        let is_absent = token.is_wildcard() && self.wildcards[word] & bit == 0;
+        (!is_absent).then(|| token.0 / self.tokens_per_shard())
+    }
+
+    /// Returns the blocks that may have `token`, given [its shard](Self::shard_of).
+    pub fn search_shard(&self, shard: &[u8], token: Token) -> Result<BlockMask, StorageError> {
         let first = self.number_in_shard(token, 0);
         let end = u64::from(first) + self.blocks.len() as u64;
         let mut found: BlockMask = 0;
-        let decoded = rice::decode(&shard, end, |number| {
+        let decoded = rice::decode(shard, end, |number| {
             if let Some(position) = number.checked_sub(first) {
                 found |= 1 << position;
             }
@@ -158,6 +169,15 @@ impl GroupFilterBuilder {
         }
         self.blocks.extend(blocks);
         Ok(first as u32)
+    }
+
+    /// True if no further block should be added, because the group is full or has more than `max_pairs` tokens.
+    pub fn is_full(&self, max_pairs: usize) -> bool {
+        self.blocks.len() == MAX_GROUP_BLOCKS || self.pairs.len() > max_pairs
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.blocks.is_empty()
     }
 
     pub fn finish(self, level: u8) -> EncodedGroupFilter {

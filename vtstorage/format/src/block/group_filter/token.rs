@@ -13,22 +13,40 @@ const WILDCARDS: u32 = 1 << 18;
 /// The key under which span names are recorded. An attribute with the same key only causes false positives.
 pub const SPAN_NAME_KEY: &str = "";
 
+/// The same for status messages.
+pub const STATUS_MESSAGE_KEY: &str = "\n";
+
 /// A hashed fact about the attributes of a block.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub(super) u32);
 
 impl Token {
     /// The block has too many keys or values to list, so it may contain anything.
     pub const ANYTHING: Self = Self(0);
 
-    /// The key has this string as a value.
+    /// The key has this string as a value or as a word of a value, or the integer that is written like it.
     pub fn string(key: &str, text: &[u8]) -> Self {
         Self::from_hash(xxh3_64_with_seed(text, xxh3_64(key.as_bytes())))
     }
 
-    /// The key has values that are recorded as [`Self::string`].
+    /// The key has strings that are recorded.
     pub fn any_string(key: &str) -> Self {
         Self::from_hash(xxh3_64(key.as_bytes()))
+    }
+
+    /// The key has this integer as a value.
+    pub fn int(key: &str, number: i128) -> Self {
+        Self::string(key, number.to_string().as_bytes())
+    }
+
+    /// The key has integers that are recorded.
+    pub fn any_int(key: &str) -> Self {
+        Self::from_hash(xxh3_64_with_seed(key.as_bytes(), 1))
+    }
+
+    /// The key has strings that are recorded, but not their words.
+    pub fn unlisted_words(key: &str) -> Self {
+        Self::from_hash(xxh3_64_with_seed(key.as_bytes(), 2))
     }
 
     /// The key has values that are not recorded. They may have any type, including maps with further keys.

@@ -135,6 +135,10 @@ impl PageCache {
         self.pages.capacity()
     }
 
+    pub fn set_capacity(&self, bytes: u64) {
+        self.pages.set_capacity(bytes);
+    }
+
     /// Returns the total size of all entries in bytes.
     pub fn bytes(&self) -> u64 {
         self.pages.weight()

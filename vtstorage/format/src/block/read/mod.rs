@@ -3,7 +3,7 @@
 //!
 //! `fields` and `attributes` load span columns, and `children` loads event and link columns. `materialize` converts
 //! rows back into a batch. `prune` rules out blocks that cannot match, and `presence` and `keys` list the columns that
-//! a block has. `tokens` lists its values for a group filter.
+//! a block has. `tokens` and `words` list its values for a group filter.
 
 mod attributes;
 mod cells;
@@ -22,6 +22,7 @@ mod slots;
 mod tokens;
 mod usage;
 pub(super) mod values;
+mod words;
 
 pub use parents::BlockParentIndex;
 pub use relations::TraceRows;

@@ -1,24 +1,31 @@
-//! Lists the tokens of a block for its group filter. It reads dictionaries and resources, but no rows.
+//! Lists the tokens of a block for its group filter. It reads dictionaries, integer columns and resources.
 //!
-//! Every attribute value is represented: by its string, by a wildcard for its key, or by [`Token::ANYTHING`].
+//! Every attribute value is represented: by its own token, by a wildcard for its key, or by [`Token::ANYTHING`].
 
+use super::values::decode_mixed;
+use super::words::WordCollector;
 use crate::batch::{CellKind, read_attributes};
-use crate::block::group_filter::{MAX_BLOCK_TOKENS, SPAN_NAME_KEY, Token};
+use crate::block::group_filter::{MAX_BLOCK_TOKENS, SPAN_NAME_KEY, STATUS_MESSAGE_KEY, Token};
 use crate::block::header::{ColumnData, ColumnField, ColumnMeta};
 use crate::block::pages::PageReader;
 use crate::block::pages::spill::SpillColumn;
 use crate::block::{Block, CachePolicy};
 use crate::codec::StringStream;
 use crate::codec::strings::StringEncoding;
+use common_model::value::AttrValue;
 use common_plan::query::AttrLevel;
 use vtstorage_disk::error::StorageError;
 
-/// A block may list one string of its columns for this many of its bytes. A token takes about a byte and a half.
-const BLOCK_BYTES_PER_STRING: u64 = 32;
+/// A block may list one value or word of its columns for this many of its bytes. A token takes about a byte and a half.
+const BLOCK_BYTES_PER_TOKEN: u64 = 32;
 
 /// Bounds of that number. The maximum leaves room for the tokens of keys and resources.
-const MIN_STRINGS: u64 = 4_096;
-const MAX_STRINGS: u64 = MAX_BLOCK_TOKENS as u64 * 7 / 8;
+const MIN_TOKENS: u64 = 4_096;
+const MAX_TOKENS: u64 = MAX_BLOCK_TOKENS as u64 * 7 / 8;
+
+/// Integers and words count this many times when the longest lists are chosen. Many distinct strings are usually ids,
+/// whereas many integers are often sizes or ports, which nobody searches for.
+const SECONDARY_TOKEN_COST: usize = 4;
 
 /// A column whose distinct strings are larger than this in total gets a wildcard. Such strings are prompts or bodies,
 /// which nobody searches for as a whole.
@@ -47,11 +54,7 @@ impl Block {
             let origins = pages.whole_strings(stream)?;
             for origin in origins.iter() {
                 for attribute in read_attributes(level, origin)? {
-                    let key = &*attribute.key;
-                    match attribute.value.as_str() {
-                        Some(text) => tokens.extend([Token::any_string(key), Token::string(key, text.as_bytes())]),
-                        None => tokens.push(Token::wildcard(key)),
-                    }
+                    add_value_tokens(&attribute.key, &attribute.value, &mut tokens);
                 }
             }
         }
@@ -63,55 +66,126 @@ impl Block {
         Ok(tokens)
     }
 
-    /// If the columns have too many strings, those with the most get a wildcard.
+    /// If the columns have too many values and words, the longest lists are left out.
     fn add_column_tokens(&self, tokens: &mut Vec<Token>) -> Result<(), StorageError> {
-        let columns = &self.header.columns;
-        let mut keyed = vec![(SPAN_NAME_KEY, distinct_strings(&columns.span.name))];
-        for table in [&columns.spans, &columns.events, &columns.links] {
-            for column in &table.columns {
-                if let ColumnField::Attr(key) = &column.field {
-                    keyed.push((key.as_str(), distinct_strings(column)));
+        let mut allowed = (self.header.bytes / BLOCK_BYTES_PER_TOKEN).clamp(MIN_TOKENS, MAX_TOKENS) as usize;
+        // Each list with the cost of one of its tokens, and the token that replaces it.
+        let mut lists: Vec<(Option<Vec<Token>>, usize, Token)> = Vec::new();
+        for (key, column) in self.keyed_columns() {
+            let (values, cost) = match (column.kind, distinct_values(column)) {
+                (_, Some((_, count))) if count as usize > allowed => (None, 1),
+                (Some(CellKind::Str), Some(strings)) => {
+                    let (values, words) = self.string_tokens(key, strings)?.unzip();
+                    lists.push((words.flatten(), SECONDARY_TOKEN_COST, Token::unlisted_words(key)));
+                    (values, 1)
                 }
-            }
+                (None, Some(values)) => (self.mixed_tokens(key, values)?, 1),
+                (Some(CellKind::Int), _) => (self.int_tokens(key, column)?, SECONDARY_TOKEN_COST),
+                _ => (None, 1),
+            };
+            lists.push((values, cost, Token::wildcard(key)));
         }
-        keyed.sort_by_key(|(_, strings)| strings.map(|(_, count)| count));
-        let mut allowed = (self.header.bytes / BLOCK_BYTES_PER_STRING).clamp(MIN_STRINGS, MAX_STRINGS) as u32;
-        for (key, strings) in keyed {
-            if let Some((stream, count)) = strings
-                && count <= allowed
-                && let Some(found) = self.string_tokens(key, stream, count)?
-            {
-                allowed -= count;
-                tokens.push(Token::any_string(key));
-                tokens.extend(found);
-            } else {
-                tokens.push(Token::wildcard(key));
+        lists.sort_by_key(|(list, cost, _)| list.as_ref().map(|list| list.len() * cost));
+        for (list, _, substitute) in lists {
+            match list {
+                Some(list) if list.len() <= allowed => {
+                    allowed -= list.len();
+                    tokens.extend(list);
+                }
+                _ => tokens.push(substitute),
             }
         }
         Ok(())
     }
 
-    /// Returns the tokens of the first `count` strings of a stream, or `None` if the strings are too large.
-    fn string_tokens(&self, key: &str, stream: &StringStream, count: u32) -> Result<Option<Vec<Token>>, StorageError> {
-        // A reader keeps the pages that it has decoded, so each column gets its own.
-        let mut pages = PageReader::new(self, CachePolicy::NoFill);
-        let mut tokens = Vec::with_capacity(count as usize);
-        let mut bytes = 0;
-        for first in (0..count).step_by(STRINGS_PER_READ as usize) {
-            pages.for_each_string(stream, first..count.min(first + STRINGS_PER_READ), |text| {
-                bytes += text.len();
-                tokens.push(Token::string(key, text));
-            })?;
-            if bytes > MAX_COLUMN_BYTES {
-                return Ok(None);
+    fn keyed_columns(&self) -> Vec<(&str, &ColumnMeta)> {
+        let columns = &self.header.columns;
+        let mut keyed = vec![(SPAN_NAME_KEY, &columns.span.name)];
+        for table in [&columns.spans, &columns.events, &columns.links] {
+            for column in &table.columns {
+                match &column.field {
+                    ColumnField::Attr(key) => keyed.push((key.as_str(), column)),
+                    ColumnField::StatusMessage => keyed.push((STATUS_MESSAGE_KEY, column)),
+                    _ => {}
+                }
             }
         }
-        Ok(Some(tokens))
+        keyed
+    }
+
+    /// Returns `None` if the strings are too large.
+    fn string_tokens(&self, key: &str, strings: DistinctValues<'_>) -> Result<Option<StringTokens>, StorageError> {
+        // The words of URLs and ids would double their tokens, and such values are searched for as a whole.
+        let mut is_text = false;
+        let (stream, count) = strings;
+        self.for_each_value((stream, count.min(STRINGS_PER_READ)), |text| {
+            is_text = is_text || text.contains(&b' ');
+        })?;
+        let mut words = is_text.then(WordCollector::default);
+        let mut values = vec![Token::any_string(key)];
+        let is_complete = self.for_each_value(strings, |text| {
+            values.push(Token::string(key, text));
+            if let Some(words) = &mut words {
+                words.add(key, text);
+            }
+        })?;
+        Ok(is_complete.then(|| (values, words.and_then(WordCollector::finish))))
+    }
+
+    /// Returns the tokens of a column with several types, or `None` if its values are too large.
+    fn mixed_tokens(&self, key: &str, values: DistinctValues<'_>) -> Result<Option<Vec<Token>>, StorageError> {
+        let mut tokens = Vec::new();
+        let is_complete = self.for_each_value(values, |bytes| match decode_mixed(bytes) {
+            Ok(value) => add_value_tokens(key, &value, &mut tokens),
+            // A query then reads the column, and reports the damage.
+            Err(_) => tokens.push(Token::wildcard(key)),
+        })?;
+        tokens.sort_unstable();
+        tokens.dedup();
+        Ok(is_complete.then_some(tokens))
+    }
+
+    fn int_tokens(&self, key: &str, column: &ColumnMeta) -> Result<Option<Vec<Token>>, StorageError> {
+        let ColumnData::Numbers(stream) = &column.data else {
+            return Ok(None);
+        };
+        let mut numbers = PageReader::new(self, CachePolicy::NoFill).read_all_ints(stream)?;
+        numbers.sort_unstable();
+        numbers.dedup();
+        let tokens = numbers.iter().map(|bits| Token::int(key, bits.cast_signed().into()));
+        Ok(Some(tokens.chain([Token::any_int(key)]).collect()))
+    }
+
+    /// Calls `visit` with the bytes of each value. Stops and returns false if they are too large.
+    fn for_each_value(
+        &self,
+        (stream, count): DistinctValues<'_>,
+        mut visit: impl FnMut(&[u8]),
+    ) -> Result<bool, StorageError> {
+        // A reader keeps the pages that it has decoded, so each column gets its own.
+        let mut pages = PageReader::new(self, CachePolicy::NoFill);
+        let mut bytes = 0;
+        for first in (0..count).step_by(STRINGS_PER_READ as usize) {
+            pages.for_each_string(stream, first..count.min(first + STRINGS_PER_READ), |value| {
+                bytes += value.len();
+                visit(value);
+            })?;
+            if bytes > MAX_COLUMN_BYTES {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 }
 
-/// For a column that has only strings, returns a stream and how many of its first strings include all of them.
-fn distinct_strings(column: &ColumnMeta) -> Option<(&StringStream, u32)> {
+/// A stream, and how many of its first values include all of them.
+type DistinctValues<'h> = (&'h StringStream, u32);
+
+/// The tokens of a column's strings, and those of their words if these are listed.
+type StringTokens = (Vec<Token>, Option<Vec<Token>>);
+
+/// Returns `None` unless the column stores byte strings.
+fn distinct_values(column: &ColumnMeta) -> Option<DistinctValues<'_>> {
     let (ColumnData::Texts(stream) | ColumnData::Dict { dict: stream, .. }) = &column.data else {
         return None;
     };
@@ -119,5 +193,17 @@ fn distinct_strings(column: &ColumnMeta) -> Option<(&StringStream, u32)> {
         StringEncoding::Const(_) => 1,
         StringEncoding::Paged => stream.count,
     };
-    (column.kind == Some(CellKind::Str)).then_some((stream, count))
+    Some((stream, count))
+}
+
+fn add_value_tokens(key: &str, value: &AttrValue, tokens: &mut Vec<Token>) {
+    match value {
+        AttrValue::Str(text) => tokens.extend([
+            Token::any_string(key),
+            Token::unlisted_words(key),
+            Token::string(key, text.as_bytes()),
+        ]),
+        AttrValue::Int(number) => tokens.extend([Token::any_int(key), Token::int(key, (*number).into())]),
+        _ => tokens.push(Token::wildcard(key)),
+    }
 }

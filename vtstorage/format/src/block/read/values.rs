@@ -143,7 +143,7 @@ fn value_from_bits(kind: CellKind, bits: u64) -> AttrValue {
 }
 
 /// Decodes a value of a mixed-type column. See [`ColumnMeta::kind`].
-fn decode_mixed(value: &[u8]) -> Result<AttrValue, ProtobufError> {
+pub(super) fn decode_mixed(value: &[u8]) -> Result<AttrValue, ProtobufError> {
     let Some((kind, body)) = value.split_first() else {
         return Ok(AttrValue::Empty);
     };

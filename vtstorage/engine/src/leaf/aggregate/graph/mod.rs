@@ -69,12 +69,10 @@ pub(in crate::leaf) fn service_graph(
     query: &Arc<LeafQuery>,
     graph_query: &ServiceGraphQuery,
 ) -> Result<(AggregateGroups, usize), StorageError> {
-    let mut blocks = query.candidate_blocks()?;
     let mut total = GroupAccumulator::with_groups(graph_query.empty_groups(), graph_query.new_states());
     let (hidden, hidden_starts) = HiddenCalls::find(query)?;
     let rollup_plan = rollup::plan_for_calls(query, graph_query, hidden_starts);
-    let coverage = rollup::add_rollups(query, rollup_plan, &mut total)?;
-    blocks.retain(|block| coverage.needs_scan(block));
+    let (blocks, coverage) = rollup::add_rollups(query, rollup_plan, &mut total)?;
     let targets = (!coverage.is_empty()).then_some(blocks.as_slice());
     let graph = Arc::new(RunningGraphQuery {
         coverage,

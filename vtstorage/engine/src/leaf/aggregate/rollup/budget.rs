@@ -1,5 +1,6 @@
 //! Decides how many bytes a rollup may take, so that all rollups stay within `--rollups.maxDiskPercent`.
 
+use super::schedule::MAX_BLOCKS_PER_ROLLUP;
 use crate::leaf::query::LeafQuery;
 use crate::store::RollupConfig;
 use std::sync::Arc;
@@ -7,16 +8,16 @@ use vtstorage_format::block::StoredBlock;
 use vtstorage_format::rollup::{RollupKind, RollupScope, RollupTier};
 
 /// The parts of the allowed space for the base tier. The rest is for the higher tiers and the headers.
-const SPANS_SHARE: f64 = 0.66;
+const SPANS_SHARE: f64 = 0.62;
 const CALLS_SHARE: f64 = 0.2;
+const ERRORS_SHARE: f64 = 0.06;
 /// Each higher tier gets this part of what the base tier does.
 const HIGHER_TIER_SHARE: f64 = 0.0625;
 /// What a tenant's partition gets at least, for each kind. A small share of a small partition holds nothing useful.
 const MIN_BYTES_PER_PARTITION: f64 = 768.0 * 1_024.0;
-/// What a rollup of calls gets at least, up to a share of its partition. To scan even one small block, a query reads the
-/// trace ids of all its neighbors.
-const MIN_BYTES_FOR_CALLS: f64 = 384.0 * 1_024.0;
-const MAX_SHARE_FOR_MIN_BYTES: f64 = 0.004;
+/// A budget assumes that a partition grows at most by this factor, because it may not grow at all.
+const MAX_EXPECTED_GROWTH: f64 = 4.0;
+
 /// A file is assembled in memory beside its cells, so it gets only this part of a build's memory.
 const MEMORY_SHARE: f64 = 0.25;
 
@@ -32,24 +33,31 @@ pub(super) fn rollup_bytes(
         summary.bytes as f64 * f64::from(summary.rows_of(scope.tenant)) / f64::from(summary.rows.max(1))
     };
     let partitions = query.view.partitions_within(scope.starts);
-    let partition_blocks = partitions.flat_map(|partition| &partition.blocks);
-    let partition_bytes: f64 = partition_blocks.map(tenant_bytes).sum();
+    let totals = partitions.flat_map(|partition| partition.blocks.of_tenant(scope.tenant));
+    let (partition_bytes, partition_blocks) = totals.fold((0.0, 0), |(bytes, blocks), total| {
+        (bytes + total.bytes, blocks + total.blocks)
+    });
     let own_bytes: f64 = blocks.iter().map(tenant_bytes).sum();
-
-    let (kind_share, min_bytes) = match scope.kind {
-        RollupKind::Spans => (SPANS_SHARE, 0.0),
-        RollupKind::Calls => (
-            CALLS_SHARE,
-            MIN_BYTES_FOR_CALLS.min(partition_bytes * MAX_SHARE_FOR_MIN_BYTES),
-        ),
+    let kind_share = match scope.kind {
+        RollupKind::Spans => SPANS_SHARE,
+        RollupKind::Calls => CALLS_SHARE,
+        RollupKind::Errors => ERRORS_SHARE,
+    };
+    // A merge has only the details that all its inputs have, and a small rollup has as many series as a large one. So
+    // it gets the budget of the rollup that it will be merged into.
+    let merged_bytes = match scope.kind {
+        RollupKind::Spans => 0.0,
+        RollupKind::Calls | RollupKind::Errors => {
+            partition_bytes * (MAX_BLOCKS_PER_ROLLUP as f64 / partition_blocks as f64).min(MAX_EXPECTED_GROWTH)
+        }
     };
     let tier_share = match scope.tier {
         RollupTier::Base => 1.0,
         RollupTier::Group | RollupTier::Day => HIGHER_TIER_SHARE,
     };
     let share = f64::from(config.rollups_max_disk_percent) / 100.0 * kind_share * tier_share;
-    let min_share = MIN_BYTES_PER_PARTITION / partition_bytes.max(1.0);
-    let bytes = (own_bytes * share.max(min_share)).max(min_bytes);
+    let min_share = MIN_BYTES_PER_PARTITION / f64::max(partition_bytes, 1.0);
+    let bytes = (own_bytes * share.max(min_share)).max(merged_bytes * share);
     max_file_bytes(query).min(bytes as usize)
 }
 

@@ -1,5 +1,4 @@
-//! Records which rows of which blocks a query has counted from rollups, so that the rollups of lower tiers and its scan
-//! count exactly the others.
+//! Records which rows of which blocks a query has counted from rollups, so that its scan counts exactly the others.
 
 use super::spans;
 use crate::leaf::aggregate::graph::for_each_int;
@@ -27,58 +26,42 @@ pub(super) struct FoldedRows {
     pub(super) starts: Vec<TimeRange>,
 }
 
-/// What remains of each block that a rollup was used for.
+/// What remains of the blocks that were counted in part.
 #[derive(Default)]
-pub(in crate::leaf::aggregate) struct RollupCoverage(HashMap<(Date, BlockId), Arc<RemainingRows>>);
+pub(in crate::leaf::aggregate) struct RollupCoverage {
+    partial: HashMap<(Date, BlockId), Arc<RemainingRows>>,
+    pub(super) has_used_rollups: bool,
+}
+
+impl RemainingRows {
+    /// True if any of the rows may start within `range`.
+    pub(super) fn overlaps(&self, range: TimeRange) -> bool {
+        overlaps(
+            self.folded.as_ref().map_or(&self.starts, |folded| &folded.starts),
+            range,
+        )
+    }
+}
 
 impl RollupCoverage {
-    pub(super) fn insert(&mut self, blocks: &[Arc<StoredBlock>], remaining: RemainingRows) {
-        let remaining = Arc::new(remaining);
-        let entry = |block: &Arc<StoredBlock>| ((block.day, block.id), remaining.clone());
-        self.0.extend(blocks.iter().map(entry));
-    }
-
-    fn get(&self, block: &StoredBlock) -> Option<&Arc<RemainingRows>> {
-        self.0.get(&(block.day, block.id))
-    }
-
-    /// True if rows of the block that start within `starts` may be left for a rollup of a lower tier.
-    pub(super) fn is_wanted(&self, block: &StoredBlock, starts: TimeRange) -> bool {
-        self.get(block)
-            .is_none_or(|remaining| overlaps(&remaining.starts, starts))
-    }
-
-    /// Returns the start times in the query's `range` that are not counted yet. Returns `None` if these differ between
-    /// the blocks, which one rollup then cannot answer together.
-    pub(super) fn wanted_starts(&self, blocks: &[Arc<StoredBlock>], range: TimeRange) -> Option<Vec<TimeRange>> {
-        let first = self.get(blocks.first()?);
-        let is_same = |block: &Arc<StoredBlock>| self.get(block).map(Arc::as_ptr) == first.map(Arc::as_ptr);
-        let starts = first.map_or_else(|| vec![range], |remaining| remaining.starts.clone());
-        blocks.iter().all(is_same).then_some(starts)
+    pub(super) fn insert(&mut self, block: &StoredBlock, remaining: &Arc<RemainingRows>) {
+        if !covers(&remaining.starts, block.summary.starts()) {
+            self.partial.insert((block.day, block.id), remaining.clone());
+        }
     }
 
     pub(in crate::leaf::aggregate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        !self.has_used_rollups
     }
 
-    /// Returns `None` if all rows of the block remain.
+    /// Returns `None` if all rows of a block to scan remain.
     fn remaining(&self, block: &StoredBlock) -> Option<&RemainingRows> {
-        let remaining = Arc::as_ref(self.get(block)?);
-        (!covers(&remaining.starts, starts_of(block))).then_some(remaining)
+        self.partial.get(&(block.day, block.id)).map(Arc::as_ref)
     }
 
-    /// True if a rollup was used for the block, though perhaps not for all of its rows.
+    /// True if some rows of a block to scan were counted from a rollup.
     pub(in crate::leaf::aggregate) fn includes(&self, block: &StoredBlock) -> bool {
         self.remaining(block).is_some()
-    }
-
-    /// True if the block has rows that are not counted yet.
-    pub(in crate::leaf::aggregate) fn needs_scan(&self, block: &StoredBlock) -> bool {
-        self.get(block).is_none_or(|remaining| {
-            let folded = remaining.folded.as_ref();
-            let starts = folded.map_or(&remaining.starts, |folded| &folded.starts);
-            overlaps(starts, starts_of(block))
-        })
     }
 
     /// Removes the rows that are already counted.
@@ -118,10 +101,6 @@ fn rows_within(source: &mut dyn RowSource, rows: &RowSet, sorted: &[TimeRange]) 
         }
     });
     Ok(kept)
-}
-
-fn starts_of(block: &StoredBlock) -> TimeRange {
-    TimeRange::new(UnixNanos(block.summary.min_start), UnixNanos(block.summary.max_start))
 }
 
 /// Returns those of the `sorted` ranges that overlap `other`.

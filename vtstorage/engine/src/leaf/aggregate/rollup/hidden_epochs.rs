@@ -4,7 +4,7 @@
 use super::validity::with_margin;
 use crate::leaf::query::LeafQuery;
 use common_model::ids::Epoch;
-use common_model::time::{TimeRange, UnixNanos};
+use common_model::time::TimeRange;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use vtstorage_format::block::StoredBlock;
@@ -25,9 +25,9 @@ impl EpochPeriods {
         let mut all = Vec::new();
         for partition in query.view.partitions_within(TimeRange::new(first.start, last.end)) {
             let mut periods: BTreeMap<Epoch, TimeRange> = BTreeMap::new();
-            for block in partition.blocks.iter().filter(|block| query.has_tenant_rows(block)) {
-                let starts = TimeRange::new(UnixNanos(block.summary.min_start), UnixNanos(block.summary.max_start));
-                let period = periods.entry(block.epoch()).or_insert(starts);
+            for total in partition.blocks.of_tenant(query.tenant()) {
+                let starts = total.starts;
+                let period = periods.entry(total.epoch).or_insert(starts);
                 *period = TimeRange::new(period.start.min(starts.start), period.end.max(starts.end));
             }
             all.extend(periods);

@@ -1,16 +1,17 @@
 //! Detects rollups of calls that a late span has made outdated. Such a span changes no existing block, but it can
 //! complete a call: it may be the parent of a span in the rollup, or the server span for one of its client spans.
 
-use super::validity::{ValidRollup, with_margin};
+use super::validity::with_margin;
 use crate::leaf::filter::FieldBound;
 use crate::leaf::query::LeafQuery;
-use crate::store::RollupIndex;
+use crate::store::{Rollup, RollupIndex};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::SpanField;
 use hashbrown::HashSet;
 use std::collections::BTreeSet;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockLocation, StoredBlock};
+use vtstorage_format::rollup::BlockBitmap;
 use vtstorage_format::rows::RowSource;
 
 /// Maximum number of late traces that are looked up for one block, or for the heads. If there are more, all rollups that
@@ -21,7 +22,7 @@ const MAX_LOOKUPS: usize = 1_024;
 /// both the rollup and [`RollupIndex::checked_before`].
 pub(super) fn outdated_rollups(
     query: &LeafQuery,
-    rollups: &[ValidRollup],
+    rollups: &[&Rollup],
     index: &RollupIndex,
 ) -> Result<BTreeSet<u64>, StorageError> {
     let mut outdated = BTreeSet::new();
@@ -36,20 +37,22 @@ pub(super) fn outdated_rollups(
                 continue;
             }
             let reach = reach_of_block(block);
-            let is_older = |valid: &&ValidRollup| {
-                let context = valid.rollup.scope.context.as_ref();
+            let is_older = |rollup: &&Rollup| {
+                let context = rollup.scope.context.as_ref();
                 // After a restart, the origin of a block that the rollup was carried over to is unknown.
                 context.is_some_and(|context| context.first_unseen_block <= origin)
-                    && !valid.blocks.iter().any(|own| own.location == block.location)
+                    && !rollup.scope.blocks.keys().contains((block.day, block.location))
             };
-            let near: Vec<&ValidRollup> = within(rollups, from_start_of(reach)).filter(is_older).collect();
+            let near: Vec<&Rollup> = within(rollups, from_start_of(reach)).filter(is_older).collect();
             if let Some(horizon) = horizon(near.iter().copied()).filter(|_| query.has_tenant_rows(block)) {
                 let traces = late_traces_of_block(query, block, horizon)?;
                 outdated.extend(rollups_with_traces(query, near, traces, reach)?);
             }
         }
     }
-    if let Some((traces, reach)) = horizon(rollups).and_then(|horizon| late_traces_of_heads(query, horizon)) {
+    if let Some((traces, reach)) =
+        horizon(rollups.iter().copied()).and_then(|horizon| late_traces_of_heads(query, horizon))
+    {
         outdated.extend(rollups_with_traces(
             query,
             within(rollups, from_start_of(reach)).collect(),
@@ -60,9 +63,9 @@ pub(super) fn outdated_rollups(
     Ok(outdated)
 }
 
-fn within(rollups: &[ValidRollup], range: TimeRange) -> impl Iterator<Item = &ValidRollup> {
-    rollups.iter().filter(move |valid| {
-        let starts = valid.rollup.scope.starts;
+fn within<'r>(rollups: &[&'r Rollup], range: TimeRange) -> impl Iterator<Item = &'r Rollup> {
+    rollups.iter().copied().filter(move |rollup| {
+        let starts = rollup.scope.starts;
         range.overlaps(starts.start, starts.end)
     })
 }
@@ -73,10 +76,8 @@ fn from_start_of(reach: TimeRange) -> TimeRange {
 }
 
 /// Returns the latest start of a span that can affect these rollups.
-fn horizon<'r>(rollups: impl IntoIterator<Item = &'r ValidRollup>) -> Option<UnixNanos> {
-    let ends = rollups
-        .into_iter()
-        .map(|valid| with_margin(valid.rollup.scope.starts).end);
+fn horizon<'r>(rollups: impl IntoIterator<Item = &'r Rollup>) -> Option<UnixNanos> {
+    let ends = rollups.into_iter().map(|rollup| with_margin(rollup.scope.starts).end);
     ends.max()
 }
 
@@ -144,17 +145,21 @@ fn late_traces_of_heads(query: &LeafQuery, horizon: UnixNanos) -> Option<(LateTr
 /// Returns the numbers of those `candidates` that may have spans of these traces.
 fn rollups_with_traces(
     query: &LeafQuery,
-    mut candidates: Vec<&ValidRollup>,
+    mut candidates: Vec<&Rollup>,
     traces: LateTraces,
     reach: TimeRange,
 ) -> Result<Vec<u64>, StorageError> {
     if let Some(hashes) = traces {
         let index = &query.index;
         let found = index.blocks_of_traces_within(&query.view, query.tenant(), &hashes, from_start_of(reach))?;
-        let found: HashSet<BlockLocation> = found.iter().flatten().map(|block| block.location).collect();
-        candidates.retain(|valid| valid.blocks.iter().any(|block| found.contains(&block.location)));
+        let found: BlockBitmap = found
+            .iter()
+            .flatten()
+            .map(|block| (block.day, block.location))
+            .collect();
+        candidates.retain(|rollup| found.count_shared(rollup.scope.blocks.keys()) > 0);
     } else {
-        candidates.retain(|valid| reach.overlaps(valid.rollup.scope.starts.start, valid.rollup.scope.starts.end));
+        candidates.retain(|rollup| reach.overlaps(rollup.scope.starts.start, rollup.scope.starts.end));
     }
-    Ok(candidates.iter().map(|valid| valid.rollup.number).collect())
+    Ok(candidates.iter().map(|rollup| rollup.number).collect())
 }

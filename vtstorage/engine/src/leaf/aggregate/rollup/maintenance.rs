@@ -3,8 +3,8 @@
 
 use super::merge::RollupMerge;
 use super::search::{BuildInputs, BuildTask, UncoveredBlock, WorkSearch};
-use super::validity::{BlockResolver, block_version};
-use super::{CallRollupBuilder, budget, spans};
+use super::validity::{BlockResolver, block_versions};
+use super::{CallRollupBuilder, budget, errors, spans};
 use crate::leaf::aggregate::graph::{self, CallRollupOutcome};
 use crate::leaf::query::LeafQuery;
 use crate::leaf::{ColdPartitions, CorruptionFlag};
@@ -12,6 +12,7 @@ use crate::store::{BuildTicket, Engine, RollupStore, background};
 use async_trait::async_trait;
 use common_base::memory::MemoryConsumer;
 use common_cluster::Extent;
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{PlanOptions, QueryContext, QueryError, QueryMemoryPool};
@@ -34,6 +35,12 @@ const IDLE_FACTOR: u32 = 100;
 /// Limits for one search for work or one build.
 const TIME_LIMIT: Duration = Duration::from_secs(3_600);
 const MAX_MEMORY_BYTES: usize = 256 << 20;
+/// A round considers about this many blocks without a rollup, counted once per tenant and kind. After an upgrade or a
+/// restore, a list of all of them would not fit into memory.
+const MAX_BLOCKS_PER_ROUND: usize = 200_000;
+/// Each tenant and kind gets at least this many, so that the blocks that are not due yet leave room for others.
+const MIN_BLOCKS_PER_SEARCH: usize = 512;
+
 /// Under load, there are always new blocks. So a node is prepared for the next readers at the latest when it has worked
 /// off their backlog this many times.
 const MAX_PREPARATION_PASSES: u32 = 3;
@@ -76,6 +83,8 @@ pub trait RollupSources: Sync {
 struct Backlog {
     tasks: Vec<(ReaderRole, BuildTask)>,
     uncovered_since: HashMap<UncoveredBlock, Instant>,
+    postponed_blocks: usize,
+    blocks_per_search: usize,
 }
 
 /// The state that is kept between rounds.
@@ -88,6 +97,8 @@ pub struct RollupMaintenance {
     /// While this is not 0, rollups for the next readers are built without `--rollups.delay`.
     preparation_passes: u32,
     preparation_start: Instant,
+    /// Earlier partitions get no rollups. It never moves back, or merges would make room for a day again and again.
+    first_day: Date,
 }
 
 impl RollupMaintenance {
@@ -120,6 +131,7 @@ impl RollupMaintenance {
             uncovered_since: Arc::default(),
             preparation_passes: 0,
             preparation_start: Instant::now(),
+            first_day: Date::MIN,
         }))
     }
 
@@ -139,10 +151,16 @@ impl RollupMaintenance {
         let started = Instant::now();
         // Taken before the views, so that every block before it is in them, or was replaced by one that is.
         let first_unseen_block = self.engine.first_unseen_block();
-        let mut backlog = Backlog::default();
+        self.advance_first_day();
+        let tenants = self.tenants(sources);
+        let search_count = tenants.len().max(1) * RollupKind::ALL.len();
+        let mut backlog = Backlog {
+            blocks_per_search: (MAX_BLOCKS_PER_ROUND / search_count).max(MIN_BLOCKS_PER_SEARCH),
+            ..Backlog::default()
+        };
         let mut outcome = Ok(());
-        for tenant in self.tenants(sources) {
-            for kind in [RollupKind::Spans, RollupKind::Calls] {
+        for tenant in tenants {
+            for kind in RollupKind::ALL {
                 // Here and below, unreadable data in one place must not stop the work on the rest.
                 outcome = outcome.and(self.find_work(tenant, kind, sources, &mut backlog).await);
             }
@@ -154,7 +172,8 @@ impl RollupMaintenance {
         }
         gauge!("vt_rollup_bytes").set(store.bytes() as f64);
         let is_merge = |(_, task): &&(ReaderRole, BuildTask)| matches!(task.inputs, BuildInputs::Rollups(..));
-        let pending = backlog.uncovered_since.len() + backlog.tasks.iter().filter(is_merge).count();
+        let pending =
+            backlog.uncovered_since.len() + backlog.postponed_blocks + backlog.tasks.iter().filter(is_merge).count();
         gauge!("vt_rollup_pending_blocks").set(pending as f64);
         let mut pause = started.elapsed() * IDLE_FACTOR;
         if pending > 0 {
@@ -165,10 +184,10 @@ impl RollupMaintenance {
         let mut tasks = backlog.tasks;
         if outcome.is_err() {
             // The new blocks are not recorded as checked, so they would make a merged rollup of calls outdated at once.
-            tasks.retain(|task| task.1.kind == RollupKind::Spans || !is_merge(&task));
+            tasks.retain(|task| task.1.kind != RollupKind::Calls || !is_merge(&task));
         }
         let is_for_next = |(role, _): &(ReaderRole, BuildTask)| *role == ReaderRole::Next;
-        if outcome.is_ok() && !tasks.iter().any(is_for_next) {
+        if outcome.is_ok() && backlog.postponed_blocks == 0 && !tasks.iter().any(is_for_next) {
             self.preparation_passes = 0;
         }
         let is_deferred = !self.is_prepared() && self.should_wait_for_gc();
@@ -176,23 +195,38 @@ impl RollupMaintenance {
             tasks.retain(|task| !is_for_next(task));
         }
         tasks.sort_by_key(|(_, task)| task.last_start);
+        let mut has_built = false;
         let started = Instant::now();
         while started.elapsed() < MAX_BUILD_TIME_PER_ROUND
             && let Some((role, task)) = tasks.pop()
         {
             if self.has_space() {
-                outcome = outcome.and(self.build(role, task, sources).await);
+                let built = self.build(role, task, sources).await;
+                has_built |= built.is_ok();
+                outcome = outcome.and(built);
             }
         }
-        if !is_deferred && !tasks.iter().any(is_for_next) {
+        let has_more_blocks = has_built && backlog.postponed_blocks > 0;
+        if !is_deferred && !tasks.iter().any(is_for_next) && !has_more_blocks {
             self.preparation_passes = self.preparation_passes.saturating_sub(1);
         }
-        if !tasks.is_empty() || (!self.is_prepared() && !is_deferred) {
+        if !tasks.is_empty() || has_more_blocks || (!self.is_prepared() && !is_deferred) {
             pause = Duration::ZERO;
         } else if is_deferred {
             pause = pause.min(GC_QUIET_PERIOD);
         }
         outcome.map(|()| pause)
+    }
+
+    fn advance_first_day(&mut self) {
+        let day = self.engine.rollups().first_affordable_day();
+        if day > self.first_day {
+            self.first_day = day;
+            tracing::warn!(
+                %day,
+                "rollups have filled their share of --memory.allowedBytes; queries scan the partitions before this day"
+            );
+        }
     }
 
     /// True if a second set of rollups needs much space, and the node may be freeing that by dropping moved spans.
@@ -212,22 +246,26 @@ impl RollupMaintenance {
     /// Rollups never take the space that spans need. A switch of readers then happens without the rest.
     fn has_space(&self) -> bool {
         let index = self.engine.rollups().index();
-        let largest = index.by_tenant.values().flatten().map(|rollup| rollup.bytes).max();
+        let largest = index.all().map(|rollup| rollup.bytes).max();
         self.engine.growth_bytes() > largest.unwrap_or(0)
     }
 
     /// Returns the tenants that have rollups, or enough spans to get some.
     fn tenants(&self, sources: &dyn RollupSources) -> BTreeSet<TenantId> {
         let mut spans = sources.cold_spans();
-        for block in self.engine.view().blocks() {
-            for (tenant, rows) in block.summary.tenants.iter().zip(&block.summary.tenant_rows) {
-                *spans.entry(*tenant).or_default() += u64::from(*rows);
+        for partition in self.engine.view().partitions() {
+            for (tenant, totals) in &partition.blocks.stats().by_tenant {
+                *spans.entry(*tenant).or_default() += totals.iter().map(|total| total.rows).sum::<u64>();
             }
         }
         let store = self.engine.rollups();
         spans.retain(|_, spans| *spans >= store.config.rollups_min_spans);
         let index = store.index();
-        spans.keys().chain(index.by_tenant.keys()).copied().collect()
+        spans
+            .keys()
+            .chain(index.by_partition.keys().map(|(tenant, _)| tenant))
+            .copied()
+            .collect()
     }
 
     /// Runs `work` with a query that sees what a client's query for this range would see.
@@ -294,11 +332,11 @@ impl RollupMaintenance {
                     store.config.rollups_delay.as_duration()
                 },
                 now: self.engine.now().latest,
+                max_blocks: backlog.blocks_per_search,
             };
             let run = move |query: LeafQuery, _: &CorruptionFlag| search.run(&query);
-            let mut found = self
-                .with_query(tenant, extent.clone(), TimeRange::ALL, sources, run)
-                .await?;
+            let range = TimeRange::new(self.first_day.start(), UnixNanos::MAX);
+            let mut found = self.with_query(tenant, extent.clone(), range, sources, run).await?;
             for number in &found.valid {
                 obsolete.remove(number);
             }
@@ -312,6 +350,7 @@ impl RollupMaintenance {
             }
             backlog.tasks.extend(found.tasks.into_iter().map(|task| (role, task)));
             backlog.uncovered_since.extend(found.uncovered_since);
+            backlog.postponed_blocks += found.postponed_blocks;
         }
         if !obsolete.is_empty() {
             background::blocking(move || store.remove(&obsolete)).await?;
@@ -393,9 +432,11 @@ struct RollupBuild {
 
 impl RollupBuild {
     /// Returns the blocks that have a huge trace. The rollup is stored only if there are none.
-    fn run(self, mut query: LeafQuery, corruption: &CorruptionFlag) -> Result<Vec<BlockVersion>, StorageError> {
+    fn run(mut self, mut query: LeafQuery, corruption: &CorruptionFlag) -> Result<Vec<BlockVersion>, StorageError> {
         // If the blocks have changed since the search, the next round finds their successors.
-        let blocks = BlockResolver::new(&query).find_all(&self.blocks).unwrap_or_default();
+        let versions = self.blocks.iter().copied().collect();
+        let mut blocks = BlockResolver::new(&query).find_all(&versions).unwrap_or_default();
+        blocks.sort_by_key(|block| block.summary.max_start);
         let first_start = blocks.iter().map(|block| block.summary.min_start).min();
         let last_start = blocks.iter().map(|block| block.summary.max_start).max();
         let (Some(block), Some(first_start), Some(last_start)) = (blocks.first(), first_start, last_start) else {
@@ -412,7 +453,7 @@ impl RollupBuild {
             starts: TimeRange::new(UnixNanos(first_start), UnixNanos(last_start)),
             dimensions: config.rollups_dimensions.clone(),
             sampling: sampling.settings().clone(),
-            blocks: self.blocks,
+            blocks: versions,
             context: None,
         };
         query.plan.range = scope.starts;
@@ -432,20 +473,24 @@ impl RollupBuild {
                 spans::add_blocks(&query, &blocks, &config.rollups_dimensions, &mut builder)?;
                 builder.finish(scope, budget)?
             }
+            RollupKind::Errors => {
+                let mut builder = RollupBuilder::new(config.rollups_max_series).with_memory_limit(memory_limit);
+                errors::add_blocks(&query, &blocks, &mut builder)?;
+                builder.finish(scope, budget)?
+            }
             RollupKind::Calls => {
                 let builder = CallRollupBuilder::new(config.rollups_max_series).with_memory_limit(memory_limit);
-                let (builder, partners) = match graph::roll_up_calls(&query, blocks, builder)? {
+                let (builder, mut partners) = match graph::roll_up_calls(&query, blocks, builder)? {
                     CallRollupOutcome::Complete { builder, partners } => (builder, partners),
                     CallRollupOutcome::HugeTrace(locations) => {
-                        scope.blocks.retain(|block| locations.contains(&block.location));
-                        return Ok(scope.blocks);
+                        self.blocks.retain(|block| locations.contains(&block.location));
+                        return Ok(self.blocks);
                     }
                 };
                 let surroundings = BlockResolver::new(&query).surroundings(&scope, &partners);
-                let mut partners: Vec<_> = partners.iter().map(|block| block_version(&query, block)).collect();
-                partners.retain(|partner| !scope.blocks.contains(partner));
+                partners.retain(|partner| !scope.blocks.keys().contains((partner.day, partner.location)));
                 scope.context = Some(TraceContext {
-                    partners,
+                    partners: block_versions(&query, &partners),
                     first_unseen_block: self.first_unseen_block,
                     surroundings,
                 });

@@ -1,18 +1,16 @@
 //! Merges valid rollups into one whose scope is the union of theirs.
 
 use super::budget;
-use super::validity::{BlockResolver, ValidRollup, valid_rollups};
+use super::validity::{BlockResolver, block_versions, valid_rollups};
 use crate::leaf::query::LeafQuery;
-use crate::store::{BuildTicket, RollupStore};
+use crate::store::{BuildTicket, Rollup, RollupStore};
 use common_model::time::TimeRange;
-use hashbrown::HashSet;
 use metrics::counter;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::rollup::{
-    BlockVersion, MergeLimits, RollupKind, RollupScope, RollupTier, merge_rollups, write_empty,
-};
+use vtstorage_format::block::StoredBlock;
+use vtstorage_format::rollup::{MergeLimits, RollupKind, RollupScope, RollupTier, merge_rollups, write_empty};
 
 pub(super) struct RollupMerge {
     pub(super) store: Arc<RollupStore>,
@@ -25,36 +23,41 @@ pub(super) struct RollupMerge {
 
 impl RollupMerge {
     pub(super) fn run(self, query: &LeafQuery) -> Result<(), StorageError> {
-        let mut inputs = valid_rollups(query, &self.store.index(), self.kind)?;
-        inputs.retain(|valid| self.inputs.contains(&valid.rollup.number));
+        let mut inputs = valid_rollups(query, &self.store, self.kind)?;
+        inputs.retain(|rollup| self.inputs.contains(&rollup.number));
         // If an input has changed since the search, the next round decides again.
         if inputs.len() < self.inputs.len() {
             return Ok(());
         }
-        let Some(scope) = merged_scope(query, &inputs, self.tier) else {
+        let Some((scope, blocks)) = merged_scope(query, &inputs, self.tier) else {
             return Ok(());
         };
-        match self.write(query, &inputs, scope) {
+        match self.write(query, &inputs, scope, &blocks) {
             // Rebuilding them is the only way to get past a damaged one.
             Err(error) if error.is_corruption() => self.store.remove(&self.inputs),
             outcome => outcome,
         }
     }
 
-    fn write(&self, query: &LeafQuery, inputs: &[ValidRollup], scope: RollupScope) -> Result<(), StorageError> {
+    fn write(
+        &self,
+        query: &LeafQuery,
+        inputs: &[Arc<Rollup>],
+        scope: RollupScope,
+        blocks: &[Arc<StoredBlock>],
+    ) -> Result<(), StorageError> {
         let mut files = Vec::with_capacity(inputs.len());
-        for valid in inputs {
-            let Some(contents) = &valid.rollup.contents else {
+        for rollup in inputs {
+            let Some(contents) = &rollup.contents else {
                 return Ok(());
             };
-            files.push((self.store.open_file(&valid.rollup)?, contents));
+            files.push((self.store.open_file(rollup)?, contents));
         }
         let config = &self.store.config;
-        let blocks: Vec<_> = inputs.iter().flat_map(|valid| &valid.blocks).cloned().collect();
-        let mut file_bytes = budget::rollup_bytes(query, config, &scope, &blocks);
-        if self.tier == RollupTier::Base {
-            // The result replaces the inputs, so it may take their space.
-            let input_bytes: u64 = inputs.iter().map(|valid| valid.rollup.bytes).sum();
+        let mut file_bytes = budget::rollup_bytes(query, config, &scope, blocks);
+        if self.tier == RollupTier::Base && self.kind == RollupKind::Spans {
+            // The result replaces the inputs, so it may take their space. Those of the other kinds each had its budget.
+            let input_bytes: u64 = inputs.iter().map(|rollup| rollup.bytes).sum();
             file_bytes = file_bytes.max(budget::max_file_bytes(query).min(input_bytes as usize));
         }
         let limits = MergeLimits {
@@ -73,29 +76,34 @@ impl RollupMerge {
     }
 }
 
-/// Returns a scope that is valid only as long as those of all inputs are.
-fn merged_scope(query: &LeafQuery, inputs: &[ValidRollup], tier: RollupTier) -> Option<RollupScope> {
-    let (first, others) = inputs.split_first()?;
-    let mut scope = first.rollup.scope.clone();
+/// Returns a scope that is valid only as long as those of all inputs are, and its blocks.
+fn merged_scope(
+    query: &LeafQuery,
+    inputs: &[Arc<Rollup>],
+    tier: RollupTier,
+) -> Option<(RollupScope, Vec<Arc<StoredBlock>>)> {
+    let resolver = BlockResolver::new(query);
+    let mut scope = inputs.first()?.scope.clone();
     scope.tier = tier;
-    for valid in others {
-        let other = &valid.rollup.scope;
+    let mut blocks = Vec::new();
+    let mut partners = Vec::new();
+    for Rollup { scope: input, .. } in inputs.iter().map(Arc::as_ref) {
         scope.starts = TimeRange::new(
-            scope.starts.start.min(other.starts.start),
-            scope.starts.end.max(other.starts.end),
+            scope.starts.start.min(input.starts.start),
+            scope.starts.end.max(input.starts.end),
         );
-        scope.blocks.extend_from_slice(&other.blocks);
-        if let (Some(context), Some(other)) = (&mut scope.context, &other.context) {
-            context.partners.extend_from_slice(&other.partners);
-            context.first_unseen_block = context.first_unseen_block.min(other.first_unseen_block);
+        blocks.extend(resolver.find_all(&input.blocks)?);
+        if let (Some(context), Some(input)) = (&mut scope.context, &input.context) {
+            partners.extend(resolver.find_all(&input.partners)?);
+            context.first_unseen_block = context.first_unseen_block.min(input.first_unseen_block);
         }
     }
+    scope.blocks = block_versions(query, &blocks);
     if let Some(mut context) = scope.context.take() {
-        let mut listed: HashSet<BlockVersion> = scope.blocks.iter().copied().collect();
-        context.partners.retain(|partner| listed.insert(*partner));
-        let resolver = BlockResolver::new(query);
-        context.surroundings = resolver.surroundings(&scope, &resolver.find_all(&context.partners)?);
+        partners.retain(|partner| !scope.blocks.keys().contains((partner.day, partner.location)));
+        context.partners = block_versions(query, &partners);
+        context.surroundings = resolver.surroundings(&scope, &partners);
         scope.context = Some(context);
     }
-    Some(scope)
+    Some((scope, blocks))
 }

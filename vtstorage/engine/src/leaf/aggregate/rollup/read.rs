@@ -33,7 +33,7 @@ pub(super) fn load(
     };
     let services = missing_services(file, contents, plan)?;
     // Only a scan of spans can select rows by their service, and only the base tier is followed by a scan.
-    let can_scan_by_service = plan.kind == RollupKind::Spans && tier == RollupTier::Base;
+    let can_scan_by_service = plan.kind != RollupKind::Calls && tier == RollupTier::Base;
     if !services.is_empty() && !can_scan_by_service {
         return Ok(None);
     }
@@ -56,7 +56,8 @@ pub(super) fn load(
         }
         remaining = unanswered;
     }
-    if intervals.is_empty() {
+    // Without an interval, a rollup is still of use if it proves that there are no rows.
+    if intervals.is_empty() && !(remaining.is_empty() && services.is_empty()) {
         return Ok(None);
     }
     intervals.sort_by_key(|cells| cells.starts.start);

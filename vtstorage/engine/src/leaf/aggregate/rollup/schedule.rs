@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use vtstorage_format::rollup::{BlockVersion, RollupResolution, RollupTier};
 
 /// More blocks per rollup of the base tier make queries cheaper, and the rebuild after a change of one block dearer.
-const MAX_BLOCKS_PER_ROLLUP: usize = 64;
+pub(super) const MAX_BLOCKS_PER_ROLLUP: usize = 64;
 
 /// A rollup is small if it has fewer blocks than this.
 const MIN_LARGE_BLOCKS: usize = MAX_BLOCKS_PER_ROLLUP / 2;

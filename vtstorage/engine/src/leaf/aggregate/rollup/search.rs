@@ -1,21 +1,22 @@
 //! Finds the rollups that are valid for an extent, and the blocks that need new ones.
 
 use super::schedule::{ReadyBlock, TopRollup, group_blocks, plan_merges};
-use super::validity::{self, block_version};
+use super::validity::{self, BlockResolver, block_version};
 use crate::leaf::aggregate::graph::CHILD_SEARCH_MARGIN;
 use crate::leaf::query::LeafQuery;
-use crate::store::{BLOCK_ROWS, RollupStore};
-use common_cluster::SlotSet;
+use crate::store::{BLOCK_ROWS, PartitionView, Rollup, RollupStore};
 use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
 use common_model::time::UnixNanos;
-use hashbrown::{HashMap, HashSet};
+use hashbrown::HashMap;
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::BuildHasher as _;
+use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::{BlockLocation, StoredBlock};
-use vtstorage_format::rollup::{BlockVersion, RollupKind, RollupTier};
+use vtstorage_format::block::StoredBlock;
+use vtstorage_format::rollup::{BlockBitmap, BlockVersion, RollupKind, RollupTier};
 
 /// Calls are rolled up once the store has spans that are this much newer, so that few spans arrive late for them.
 const CALL_DELAY: Duration = CHILD_SEARCH_MARGIN.saturating_add(Duration::from_secs(300));
@@ -23,14 +24,10 @@ const CALL_DELAY: Duration = CHILD_SEARCH_MARGIN.saturating_add(Duration::from_s
 /// A block of this size counts as full even with few rows, because the store merges by size too.
 const MIN_FULL_BLOCK_BYTES: u64 = 1 << 20;
 
-/// A block that lacks a rollup. If any of this changes, its `--rollups.delay` starts again.
+/// A block that lacks a rollup, as a hash of its version, the tenant, the kind and the slots. If any of these changes,
+/// its `--rollups.delay` starts again.
 #[derive(PartialEq, Eq, Hash)]
-pub(super) struct UncoveredBlock {
-    tenant: TenantId,
-    kind: RollupKind,
-    block: BlockVersion,
-    slots: Option<SlotSet>,
-}
+pub(super) struct UncoveredBlock(u64);
 
 /// A rollup to build.
 pub(super) struct BuildTask {
@@ -54,9 +51,40 @@ pub(super) enum BuildInputs {
 struct PartitionState {
     rollups: Vec<TopRollup>,
     ready: Vec<ReadyBlock>,
+    /// The blocks of the base tier. Only it has the short intervals, so each block needs one of these.
+    covered: BlockBitmap,
+    in_higher_tiers: BlockBitmap,
     has_uncovered_blocks: bool,
     /// True if there are new blocks or heads, which will be ready soon.
     is_growing: bool,
+}
+
+type PartitionStates = BTreeMap<(Date, Epoch), PartitionState>;
+
+impl PartitionState {
+    /// Higher tiers must be added first.
+    fn add_rollup(&mut self, rollup: &Rollup, resolver: &BlockResolver<'_>) {
+        let scope = &rollup.scope;
+        let blocks = scope.blocks.keys();
+        if let Some(contents) = &rollup.contents
+            && blocks.count_shared(&self.in_higher_tiers) == 0
+        {
+            // Higher tiers are merged only from full blocks.
+            let is_full = |key| resolver.find(key).is_some_and(|block| is_full(block));
+            self.rollups.push(TopRollup {
+                number: rollup.number,
+                tier: scope.tier,
+                block_count: blocks.len(),
+                last_start: scope.starts.end.0,
+                has_only_full_blocks: scope.tier != RollupTier::Base || blocks.iter().all(is_full),
+                resolution: contents.resolution(),
+            });
+        }
+        match scope.tier {
+            RollupTier::Base => self.covered.union(blocks),
+            RollupTier::Group | RollupTier::Day => self.in_higher_tiers.union(blocks),
+        }
+    }
 }
 
 /// True if the store is not expected to merge the block with others.
@@ -72,6 +100,8 @@ pub(super) struct FoundWork {
     pub(super) tasks: Vec<BuildTask>,
     /// When each block was first seen without a rollup.
     pub(super) uncovered_since: HashMap<UncoveredBlock, Instant>,
+    /// The number of further blocks without a rollup, which are left to later rounds.
+    pub(super) postponed_blocks: usize,
 }
 
 /// The search for work on one kind of rollups of one tenant.
@@ -82,73 +112,23 @@ pub(super) struct WorkSearch {
     /// How long a block must stay unchanged before it is added to a rollup.
     pub(super) delay: Duration,
     pub(super) now: UnixNanos,
+    /// Limits the size of [`FoundWork::uncovered_since`] and of the tasks.
+    pub(super) max_blocks: usize,
 }
 
 impl WorkSearch {
     pub(super) fn run(&self, query: &LeafQuery) -> Result<FoundWork, StorageError> {
-        let index = self.store.index();
-        let valid = validity::valid_rollups(query, &index, self.kind)?;
+        let resolver = BlockResolver::new(query);
         let mut found = FoundWork::default();
-        let mut partitions: BTreeMap<(Date, Epoch), PartitionState> = BTreeMap::new();
-        let mut covered = HashSet::new();
-        let mut in_higher_tiers: HashSet<BlockLocation> = HashSet::new();
-        for valid in &valid {
-            let scope = &valid.rollup.scope;
-            found.valid.push(valid.rollup.number);
-            let locations = || valid.blocks.iter().map(|block| block.location);
-            if let Some(contents) = &valid.rollup.contents
-                && !locations().any(|location| in_higher_tiers.contains(&location))
-            {
-                let partition = partitions.entry((scope.starts.start.day(), scope.epoch)).or_default();
-                partition.rollups.push(TopRollup {
-                    number: valid.rollup.number,
-                    tier: scope.tier,
-                    block_count: valid.blocks.len(),
-                    last_start: scope.starts.end.0,
-                    has_only_full_blocks: valid.blocks.iter().all(|block| is_full(block)),
-                    resolution: contents.resolution(),
-                });
-            }
-            // Only the base tier has the short intervals, so each block needs one of these.
-            if scope.tier == RollupTier::Base {
-                covered.extend(locations());
-            } else {
-                in_higher_tiers.extend(locations());
-            }
+        let mut partitions = PartitionStates::new();
+        for rollup in validity::valid_rollups(query, &self.store, self.kind)? {
+            found.valid.push(rollup.number);
+            let partition = partitions.entry((rollup.scope.starts.start.day(), rollup.scope.epoch));
+            partition.or_default().add_rollup(&rollup, &resolver);
         }
-
-        for block in self
-            .eligible_blocks(query)
-            .filter(|block| !covered.contains(&block.location))
-        {
-            let uncovered = UncoveredBlock {
-                tenant: query.tenant(),
-                kind: self.kind,
-                block: block_version(query, block),
-                slots: query.slot_subset(block.epoch()),
-            };
-            if uncovered.slots.as_ref().is_some_and(SlotSet::is_empty) {
-                continue;
-            }
-            let since = self
-                .uncovered_since
-                .get(&uncovered)
-                .copied()
-                .unwrap_or_else(Instant::now);
-            let partition = partitions.entry((block.day, block.epoch())).or_default();
-            partition.has_uncovered_blocks = true;
-            if since.elapsed() < self.delay {
-                partition.is_growing = true;
-            } else {
-                partition.ready.push(ReadyBlock {
-                    version: uncovered.block,
-                    last_start: block.summary.max_start,
-                    is_full: is_full(block),
-                });
-            }
-            found.uncovered_since.insert(uncovered, since);
+        for view in query.view.partitions_within(query.plan.range).rev() {
+            self.find_uncovered(query, view, &mut partitions, &mut found);
         }
-
         let is_receiving = query.heads().next().is_some() || partitions.values().any(|partition| partition.is_growing);
         if self.kind == RollupKind::Calls && is_receiving {
             let last_ready = self.newest_start(query).saturating_sub(CALL_DELAY);
@@ -191,20 +171,60 @@ impl WorkSearch {
         tasks
     }
 
-    /// Returns the tenant's blocks in the partitions that are large enough for rollups.
-    fn eligible_blocks<'q>(&self, query: &'q LeafQuery) -> impl Iterator<Item = &'q Arc<StoredBlock>> {
-        let min_spans = self.store.config.rollups_min_spans;
-        let rows = |block: &Arc<StoredBlock>| u64::from(block.summary.rows_of(query.tenant()));
-        let partitions = query.view.partitions();
-        let large = partitions.filter(move |partition| partition.blocks.iter().map(rows).sum::<u64>() >= min_spans);
-        let blocks = large.flat_map(|partition| &partition.blocks);
-        blocks.filter(|block| query.has_tenant_rows(block))
+    /// Finds the tenant's blocks without a rollup in one partition, if that is large enough for rollups.
+    fn find_uncovered(
+        &self,
+        query: &LeafQuery,
+        view: &PartitionView,
+        partitions: &mut PartitionStates,
+        found: &mut FoundWork,
+    ) {
+        let totals = view.blocks.of_tenant(query.tenant());
+        if totals.iter().map(|total| total.rows).sum::<u64>() < self.store.config.rollups_min_spans {
+            return;
+        }
+        let mut block_counts: BTreeMap<Epoch, usize> = BTreeMap::new();
+        for total in totals {
+            *block_counts.entry(total.epoch).or_default() += total.blocks;
+        }
+        for (epoch, block_count) in block_counts {
+            let slots = query.slot_subset(epoch);
+            if slots.as_ref().is_some_and(|slots| slots.is_empty()) {
+                continue;
+            }
+            let partition = partitions.entry((view.day, epoch)).or_default();
+            let missing = block_count.saturating_sub(partition.covered.len());
+            let taken = missing.min(self.max_blocks.saturating_sub(found.uncovered_since.len()));
+            partition.has_uncovered_blocks = missing > 0;
+            found.postponed_blocks += missing - taken;
+            let uncovered = view.blocks.iter().filter(|block| {
+                block.epoch() == epoch
+                    && query.has_tenant_rows(block)
+                    && !partition.covered.contains((block.day, block.location))
+            });
+            for block in uncovered.take(taken) {
+                let version = block_version(query, block);
+                let hasher = BuildHasherDefault::<DefaultHasher>::new();
+                let key = UncoveredBlock(hasher.hash_one((version, query.tenant(), self.kind, &slots)));
+                let since = self.uncovered_since.get(&key).copied().unwrap_or_else(Instant::now);
+                if since.elapsed() < self.delay {
+                    partition.is_growing = true;
+                } else {
+                    partition.ready.push(ReadyBlock {
+                        version,
+                        last_start: block.summary.max_start,
+                        is_full: is_full(block),
+                    });
+                }
+                found.uncovered_since.insert(key, since);
+            }
+        }
     }
 
     /// Returns the latest start in the tenant's blocks. A sender with a wrong clock cannot move it beyond the present.
     fn newest_start(&self, query: &LeafQuery) -> UnixNanos {
-        let blocks = query.view.blocks().filter(|block| query.has_tenant_rows(block));
-        let newest = blocks.map(|block| block.summary.max_start).max();
+        let mut blocks = query.view.blocks_newest_first(query.tenant(), query.plan.range);
+        let newest = blocks.next().map(|block| block.summary.max_start);
         UnixNanos(newest.unwrap_or_default()).min(self.now)
     }
 }

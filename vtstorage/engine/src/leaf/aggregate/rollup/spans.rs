@@ -1,7 +1,7 @@
 //! Rollups of spans: their series, how they are built, and which aggregations they can answer.
 
 use super::durations::{BucketRange, split_filter};
-use super::plan::{CellFunction, KeyPart, MatchedSeries, RollupPlan};
+use super::plan::{CellFunction, FoldedSeriesTest, KeyPart, MatchedSeries, RollupPlan};
 use crate::leaf::aggregate::coded::CodedColumn;
 use crate::leaf::aggregate::columns::ColumnWithValues;
 use crate::leaf::aggregate::graph::for_each_int;
@@ -43,14 +43,14 @@ const RESOURCE_DIMENSIONS: [&str; 5] = [
     "service.version",
 ];
 /// The number of [`dimensions`] in [`Projection::Services`]: service, kind, status and those of the resource.
-const COMMON_DIMENSIONS: usize = 3 + RESOURCE_DIMENSIONS.len();
+pub(super) const COMMON_DIMENSIONS: usize = 3 + RESOURCE_DIMENSIONS.len();
 
 /// The properties that all spans of a series share. Changing this type or the built-in dimensions changes the format of
 /// rollups.
 #[derive(Serialize, Deserialize)]
-struct SpanSeries {
+pub(super) struct SpanSeries {
     /// The value of each of the [`dimensions`]. A series without details has only the common ones.
-    values: Vec<Option<AttrValue>>,
+    pub(super) values: Vec<Option<AttrValue>>,
     is_root: bool,
     /// Lets all functions, not only counts, exclude spans without a duration.
     has_duration: bool,
@@ -58,7 +58,7 @@ struct SpanSeries {
 }
 
 /// Returns the columns that plans may filter and group by.
-fn dimensions(configured: &[Column]) -> Vec<Column> {
+pub(super) fn dimensions(configured: &[Column]) -> Vec<Column> {
     let mut all = vec![Column::service()];
     all.extend([SpanField::Kind, SpanField::StatusCode].map(Column::Field));
     all.extend(RESOURCE_DIMENSIONS.map(Column::resource));
@@ -77,7 +77,7 @@ fn dimensions(configured: &[Column]) -> Vec<Column> {
 
 impl SpanSeries {
     /// Returns the number of the series, which has a value for each dimension.
-    fn number(mut self, builder: &mut RollupBuilder<1>) -> Result<u32, StorageError> {
+    fn number<const N: usize>(mut self, builder: &mut RollupBuilder<N>) -> Result<u32, StorageError> {
         let details = encode(&self.values.split_off(COMMON_DIMENSIONS))?;
         let service = encode(&self.values.remove(0))?;
         builder.series_number(SeriesKey {
@@ -87,7 +87,7 @@ impl SpanSeries {
         })
     }
 
-    fn from_key(key: SeriesKey<'_>) -> Option<Self> {
+    pub(super) fn from_key(key: SeriesKey<'_>) -> Option<Self> {
         let mut series: Self = postcard::from_bytes(key.common).ok()?;
         series.values.insert(0, postcard::from_bytes(key.service).ok()?);
         if !key.details.is_empty() {
@@ -97,8 +97,12 @@ impl SpanSeries {
         Some(series)
     }
 
+    pub(super) fn weight(&self, extrapolates: bool) -> RowWeight {
+        self.weight.with_position(self.is_root).for_query(extrapolates)
+    }
+
     /// Returns a span that a filter on the dimensions cannot tell from the spans of the series.
-    fn representative(self, dimensions: &[Column]) -> Span {
+    pub(super) fn representative(self, dimensions: &[Column]) -> Span {
         let mut span = Span {
             parent_span_id: (!self.is_root).then_some(SpanId([1; 8])),
             ..Span::default()
@@ -152,7 +156,7 @@ impl SeriesFilter {
     }
 }
 
-fn depends_only_on(filter: &SpanFilter, dimensions: &[Column]) -> bool {
+pub(super) fn depends_only_on(filter: &SpanFilter, dimensions: &[Column]) -> bool {
     match filter {
         SpanFilter::And(filters) | SpanFilter::Or(filters) => {
             filters.iter().all(|filter| depends_only_on(filter, dimensions))
@@ -183,6 +187,15 @@ fn relax(filter: &SpanFilter, dimensions: &[Column]) -> SpanFilter {
     }
 }
 
+pub(super) fn folded_series_test(filter: &SpanFilter) -> Option<Box<FoldedSeriesTest>> {
+    let mut common = dimensions(&[]);
+    common.truncate(COMMON_DIMENSIONS);
+    let relaxed = relax(filter, &common).compile().ok()?;
+    Some(Box::new(move |key| {
+        SpanSeries::from_key(key).is_none_or(|series| eval::matches(&relaxed, &series.representative(&common)))
+    }))
+}
+
 /// Returns the plan for an aggregation, or `None` if rollups cannot answer it.
 pub(in crate::leaf::aggregate) fn plan_for_spans(
     query: &LeafQuery,
@@ -194,7 +207,6 @@ pub(in crate::leaf::aggregate) fn plan_for_spans(
 
 fn plan_in_projection(query: &LeafQuery, aggregation: &AggregateQuery, projection: Projection) -> Option<RollupPlan> {
     let mut dimensions = dimensions(&query.rollups.as_ref()?.config.rollups_dimensions);
-    let common = dimensions.get(..COMMON_DIMENSIONS)?.to_vec();
     if projection == Projection::Services {
         dimensions.truncate(COMMON_DIMENSIONS);
     }
@@ -204,16 +216,12 @@ fn plan_in_projection(query: &LeafQuery, aggregation: &AggregateQuery, projectio
     let functions = (aggregation.functions.iter()).map(|function| cell_function(query, function, &dimensions));
     let (functions, conditions): (Vec<CellFunction>, Vec<SeriesFilter>) = functions.collect::<Option<_>>()?;
 
-    let relaxed = relax(&query.plan.filter, &common).compile().ok()?;
-    let may_match_folded = move |key: SeriesKey<'_>| {
-        SpanSeries::from_key(key).is_none_or(|series| eval::matches(&relaxed, &series.representative(&common)))
-    };
     let mut series_keys = aggregation.by.clone();
     series_keys.retain(|key| dimensions.contains(&key.column));
     let extrapolates = query.context.extrapolates();
     let match_series = move |key: SeriesKey<'_>| {
         let series = SpanSeries::from_key(key)?;
-        let weight = series.weight.with_position(series.is_root).for_query(extrapolates);
+        let weight = series.weight(extrapolates);
         let has_duration = series.has_duration;
         let span = series.representative(&dimensions);
         let key_value = |key: &GroupKey| {
@@ -236,7 +244,7 @@ fn plan_in_projection(query: &LeafQuery, aggregation: &AggregateQuery, projectio
         durations,
         hidden_starts: TimeRanges::default(),
         match_series: Box::new(match_series),
-        may_match_folded: Box::new(may_match_folded),
+        may_match_folded: folded_series_test(&query.plan.filter)?,
     };
     // Of a part of a cell, only the number of spans is known.
     let splits_cells = durations != BucketRange::ALL || plan.groups_by_duration();
@@ -307,16 +315,8 @@ fn add_rows(
     builder: &mut RollupBuilder<1>,
 ) -> Result<(), StorageError> {
     let matched = MatchedRows::new(rows);
-    let mut load_nanos = |field| {
-        let mut nanos = vec![0; matched.len];
-        let loaded = source.load(&Column::Field(field), rows)?;
-        for_each_int(loaded.as_ref(), &matched, |position, value| {
-            nanos[position] = value.cast_unsigned();
-        });
-        Ok::<_, StorageError>(nanos)
-    };
-    let starts = load_nanos(SpanField::Start)?;
-    let durations = load_nanos(SpanField::Duration)?;
+    let starts = load_numbers(source, &Column::Field(SpanField::Start), &matched)?;
+    let durations = load_numbers(source, &DURATION, &matched)?;
     let series = series_numbers(query, source, &matched, dimensions, &durations, builder)?;
     for (trace, run) in source.trace_runs(query.tenant(), rows)? {
         for position in matched.positions(&run) {
@@ -327,14 +327,28 @@ fn add_rows(
     Ok(())
 }
 
+/// Returns the integer of each matched row.
+pub(super) fn load_numbers(
+    source: &mut dyn RowSource,
+    column: &Column,
+    matched: &MatchedRows<'_>,
+) -> Result<Vec<u64>, StorageError> {
+    let mut numbers = vec![0; matched.len];
+    let loaded = source.load(column, matched.rows)?;
+    for_each_int(loaded.as_ref(), matched, |position, value| {
+        numbers[position] = value.cast_unsigned();
+    });
+    Ok(numbers)
+}
+
 /// Returns the series of each matched row.
-fn series_numbers(
+pub(super) fn series_numbers<const N: usize>(
     query: &LeafQuery,
     source: &mut dyn RowSource,
     matched: &MatchedRows<'_>,
     dimensions: &[Column],
     durations: &[u64],
-    builder: &mut RollupBuilder<1>,
+    builder: &mut RollupBuilder<N>,
 ) -> Result<Vec<u32>, StorageError> {
     let loaded = LoadedColumns::load(source, dimensions, matched.rows)?;
     let roots = source.root_rows(matched.rows)?;

@@ -1,5 +1,6 @@
 //! Compares the results of plans with and without rollups, on the same view of a real store.
 
+mod errors;
 mod huge_trace;
 mod merges;
 mod rebalancing;
@@ -522,7 +523,7 @@ async fn a_build_that_began_before_an_erasure_is_not_stored() {
     let engine = filled_store(dir.path()).await;
     build_rollups(&engine, &Extent::all(SLOTS)).await;
     let store = engine.rollups();
-    let scope = store.index().by_tenant[&TenantId(0)][0].scope.clone();
+    let scope = store.index().all().next().unwrap().scope.clone();
     let (header, file) = super::CallRollupBuilder::new(1).finish(scope, usize::MAX).unwrap();
     let ticket = store.build_ticket();
     store.purge_local(&BTreeMap::new()).unwrap();

@@ -2,36 +2,40 @@
 
 use super::hidden_epochs::EpochPeriods;
 use super::late_spans;
+use super::spans::encode;
 use crate::leaf::aggregate::graph::CHILD_SEARCH_MARGIN;
 use crate::leaf::query::LeafQuery;
-use crate::store::{Rollup, RollupIndex};
+use crate::store::{PartitionView, Rollup, RollupIndex, RollupStore, RollupTree, RollupTreeKey};
 use common_model::date::Date;
 use common_model::time::TimeRange;
-use hashbrown::{HashMap, HashSet};
+use common_plan::schedule::maybe_yield;
+use hashbrown::HashMap;
 use std::cell::OnceCell;
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::{BlockId, BlockLocation, StoredBlock};
-use vtstorage_format::rollup::{BlockVersion, RollupKind, RollupScope, RollupTier};
-use xxhash_rust::xxh3::xxh3_64;
+use vtstorage_format::block::{BlockLocation, StoredBlock};
+use vtstorage_format::rollup::{BlockKey, BlockVersion, RollupKind, RollupScope, VersionSet};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-/// A rollup, and its blocks in a query's view.
-pub(super) struct ValidRollup {
-    pub(super) rollup: Arc<Rollup>,
-    pub(super) blocks: Vec<Arc<StoredBlock>>,
-}
-
-/// Returns the valid rollups that overlap the query's time range. Higher tiers come first.
+/// Returns the valid rollups in the partitions of the query's time range. Each comes before those of lower tiers that
+/// have its blocks.
 pub(super) fn valid_rollups(
     query: &LeafQuery,
-    index: &RollupIndex,
+    store: &RollupStore,
     kind: RollupKind,
-) -> Result<Vec<ValidRollup>, StorageError> {
+) -> Result<Vec<Arc<Rollup>>, StorageError> {
     let resolver = BlockResolver::new(query);
+    let index = store.index();
     let mut valid = Vec::new();
-    for tier in RollupTier::LARGEST_FIRST {
-        valid.extend(resolver.valid_in_tier(index, kind, tier, |_, _| true)?);
+    for partition in query.view.partitions_within(query.plan.range) {
+        if let Some(tree) = resolver.tree(store, &index, partition, kind)? {
+            valid.extend(tree.rollups().cloned());
+        }
     }
+    let outdated = resolver.outdated_calls(&index, valid.iter())?;
+    valid.retain(|rollup| !outdated.contains(&rollup.number));
     Ok(valid)
 }
 
@@ -52,11 +56,8 @@ fn adjacent_partitions(query: &LeafQuery, starts: TimeRange) -> u64 {
         if partition.day == own_day {
             continue;
         }
-        for block in partition.blocks.iter().filter(|block| query.has_tenant_rows(block)) {
-            let state = match block.location {
-                BlockLocation::Local(_) => block.epoch().is_downsampled().into(),
-                BlockLocation::Cold { run, .. } => run,
-            };
+        for total in partition.blocks.of_tenant(query.tenant()) {
+            let state = total.cold_run.unwrap_or(total.epoch.is_downsampled().into());
             if !states.contains(&(partition.day, state)) {
                 states.push((partition.day, state));
             }
@@ -70,6 +71,10 @@ fn adjacent_partitions(query: &LeafQuery, starts: TimeRange) -> u64 {
 pub(super) fn block_version(query: &LeafQuery, block: &StoredBlock) -> BlockVersion {
     let visible = query.view.current_rows_of_block(block);
     BlockVersion::new(block, visible.as_ref().map_or(&[], |rows| rows.words()))
+}
+
+pub(super) fn block_versions(query: &LeafQuery, blocks: &[Arc<StoredBlock>]) -> VersionSet {
+    blocks.iter().map(|block| block_version(query, block)).collect()
 }
 
 /// Finds block versions in a query's view.
@@ -88,56 +93,91 @@ impl<'q> BlockResolver<'q> {
         }
     }
 
-    /// Returns the valid rollups of one tier that overlap the query's time range. No two of them cover the same block.
-    /// `is_wanted` gets one block of a rollup and the range of its starts, and saves the check of all the others.
-    pub(super) fn valid_in_tier(
+    /// Returns the rollups of a partition that counted exactly the rows that the query sees in their blocks, or `None`
+    /// if the partition has no rollups. Those of calls may still be [outdated](Self::outdated_calls).
+    pub(super) fn tree(
         &self,
+        store: &RollupStore,
         index: &RollupIndex,
+        partition: &PartitionView,
         kind: RollupKind,
-        tier: RollupTier,
-        is_wanted: impl Fn(&StoredBlock, TimeRange) -> bool,
-    ) -> Result<Vec<ValidRollup>, StorageError> {
+    ) -> Result<Option<Arc<RollupTree>>, StorageError> {
         let query = self.query;
-        let sampling = query.context.sampling_rules();
-        let mut covered: HashSet<(Date, BlockId)> = HashSet::new();
-        let mut valid = Vec::new();
-        for rollup in index.by_tenant.get(&query.tenant()).into_iter().flatten() {
-            let scope = &rollup.scope;
-            let first_block = || scope.blocks.first().and_then(|version| self.find(version));
-            // A node stores more slots than it is queried for. If it is asked for others, it scans the blocks.
-            let is_candidate = (scope.kind, scope.tier) == (kind, tier)
-                && sampling.is_none_or(|rules| *rules.settings() == scope.sampling)
-                && query.plan.range.overlaps(scope.starts.start, scope.starts.end)
-                && first_block().is_none_or(|block| is_wanted(block, scope.starts))
-                && scope.slots == query.slot_subset(scope.epoch);
-            let mut versions = std::iter::once(rollup).chain(index.earlier_versions(rollup.number));
-            if is_candidate
-                && let Some(found) = versions.find_map(|version| self.resolve(version))
-                // A rollup is published before those that it replaces are deleted.
-                && !found.blocks.iter().any(|block| covered.contains(&(block.day, block.id)))
-            {
-                covered.extend(found.blocks.iter().map(|block| (block.day, block.id)));
-                valid.push(found);
-            }
-        }
-        if kind == RollupKind::Calls && !valid.is_empty() {
-            let outdated = late_spans::outdated_rollups(query, &valid, index)?;
-            valid.retain(|valid| !outdated.contains(&valid.rollup.number));
-        }
-        Ok(valid)
+        let (tenant, day) = (query.tenant(), partition.day);
+        let Some(rollups) = index.by_partition.get(&(tenant, day)) else {
+            return Ok(None);
+        };
+        maybe_yield()?;
+        let sampling = query.context.sampling_rules().map(|rules| rules.settings());
+        let totals = partition.blocks.of_tenant(tenant).iter();
+        let slots: Vec<_> = totals.map(|total| query.slot_subset(total.epoch)).collect();
+        let selection = xxh3_128(&encode(&(sampling, slots))?);
+        let key = RollupTreeKey {
+            tenant,
+            day,
+            kind,
+            selection,
+        };
+        // A node stores more slots than it is queried for. If it is asked for others, it scans the blocks.
+        let is_selected = |scope: &RollupScope| {
+            scope.kind == kind
+                && sampling.is_none_or(|settings| *settings == scope.sampling)
+                && scope.slots == query.slot_subset(scope.epoch)
+        };
+        let selected = rollups.iter().filter(|rollup| is_selected(&rollup.scope));
+        let build = || self.build_tree(index, partition, selected.collect());
+        Ok(Some(store.trees.get_or_build(
+            key,
+            query.view.version_of(partition),
+            rollups,
+            build,
+        )))
     }
 
-    /// Returns `None` if any data that the rollup depends on is gone or has changed.
-    fn resolve(&self, rollup: &Arc<Rollup>) -> Option<ValidRollup> {
-        let scope = &rollup.scope;
-        let blocks = self.find_all(&scope.blocks)?;
-        if let Some(context) = &scope.context
-            && context.surroundings != self.surroundings(scope, &self.find_all(&context.partners)?)
-        {
-            return None;
+    fn build_tree(&self, index: &RollupIndex, partition: &PartitionView, mut rollups: Vec<&Arc<Rollup>>) -> RollupTree {
+        let blocks = partition
+            .blocks
+            .iter()
+            .filter(|block| self.query.has_tenant_rows(block));
+        let mut tree = RollupTree {
+            roots: Vec::new(),
+            uncovered: blocks.map(|block| (block.day, block.location)).collect(),
+        };
+        // A rollup is published before those that it replaces are deleted, so the newer one goes first.
+        rollups.sort_by_key(|rollup| (rollup.scope.tier, Reverse(rollup.number)));
+        for rollup in rollups {
+            let mut versions = std::iter::once(rollup).chain(index.earlier_versions(rollup.number));
+            if let Some(found) = versions.find(|version| self.find_all(&version.scope.blocks).is_some()) {
+                tree.add(found.clone());
+            }
         }
-        let rollup = rollup.clone();
-        Some(ValidRollup { rollup, blocks })
+        tree
+    }
+
+    /// Returns the numbers of the rollups of calls for which the other spans of their traces have changed.
+    pub(super) fn outdated_calls<'r>(
+        &self,
+        index: &RollupIndex,
+        rollups: impl Iterator<Item = &'r Arc<Rollup>>,
+    ) -> Result<BTreeSet<u64>, StorageError> {
+        let of_calls = rollups.filter(|rollup| rollup.scope.context.is_some());
+        let (unchanged, changed): (Vec<&Rollup>, Vec<&Rollup>) = of_calls.map(Arc::as_ref).partition(|rollup| {
+            let earlier = index.earlier_versions(rollup.number).map(Arc::as_ref);
+            let mut versions = std::iter::once(*rollup).chain(earlier);
+            versions.any(|version| version.scope.blocks == rollup.scope.blocks && self.has_context(&version.scope))
+        });
+        let mut outdated: BTreeSet<u64> = changed.iter().map(|rollup| rollup.number).collect();
+        if !unchanged.is_empty() {
+            outdated.extend(late_spans::outdated_rollups(self.query, &unchanged, index)?);
+        }
+        Ok(outdated)
+    }
+
+    fn has_context(&self, scope: &RollupScope) -> bool {
+        scope.context.as_ref().is_none_or(|context| {
+            let partners = self.find_all(&context.partners);
+            partners.is_some_and(|partners| context.surroundings == self.surroundings(scope, &partners))
+        })
     }
 
     /// Returns a hash of everything besides blocks that the calls of a rollup depend on.
@@ -147,19 +187,23 @@ impl<'q> BlockResolver<'q> {
     }
 
     /// Returns `None` if any of the blocks is gone or has changed.
-    pub(super) fn find_all(&self, versions: &[BlockVersion]) -> Option<Vec<Arc<StoredBlock>>> {
-        versions.iter().map(|version| self.find(version).cloned()).collect()
+    pub(super) fn find_all(&self, versions: &VersionSet) -> Option<Vec<Arc<StoredBlock>>> {
+        let blocks = versions.keys().iter().map(|key| self.find(key).cloned());
+        let blocks: Vec<_> = blocks.collect::<Option<_>>()?;
+        (block_versions(self.query, &blocks) == *versions).then_some(blocks)
     }
 
-    fn find(&self, version: &BlockVersion) -> Option<&'q Arc<StoredBlock>> {
+    pub(super) fn find(&self, (day, location): BlockKey) -> Option<&'q Arc<StoredBlock>> {
         let view = &self.query.view;
-        let block = match version.location {
-            BlockLocation::Local(id) => view.block(version.day, id)?,
-            location => {
-                let by_location = || view.blocks().map(|block| (block.location, block)).collect();
-                *self.cold.get_or_init(by_location).get(&location)?
-            }
+        if let BlockLocation::Local(id) = location {
+            return view.block(day, id);
+        }
+        let by_location = || {
+            let cold = view
+                .blocks()
+                .filter(|block| matches!(block.location, BlockLocation::Cold { .. }));
+            cold.map(|block| (block.location, block)).collect()
         };
-        (block_version(self.query, block) == *version).then_some(block)
+        self.cold.get_or_init(by_location).get(&location).copied()
     }
 }

@@ -179,8 +179,8 @@ fn attach_events(
         }
         outcome.joined.insert(ids(&span));
         if has_new_events {
+            dedup_outcome.supersede(row, span.start.day());
             spans.push(span);
-            dedup_outcome.superseded.push(row);
         }
     }
     (spans, dedup_outcome)

@@ -103,7 +103,7 @@ async fn a_higher_tier_answers_alone_except_for_the_names_of_a_folded_service() 
     assert!(2 * TRACE_COUNT < rows && rows < 3 * TRACE_COUNT, "{rows}");
 
     let index = engine.rollups().index();
-    let all = index.by_tenant.values().flatten();
+    let all = index.all();
     let lower = all.filter(|rollup| rollup.scope.tier < RollupTier::Day);
     let lower: BTreeSet<u64> = lower.map(|rollup| rollup.number).collect();
     engine.rollups().remove(&lower).unwrap();

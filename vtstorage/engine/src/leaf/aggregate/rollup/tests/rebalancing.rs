@@ -106,7 +106,7 @@ async fn a_rollup_survives_a_merge_of_its_own_blocks_only() {
     let earlier = LeafQuery::new(count_plan(), QueryContext::unlimited(), engine.view(), index, pool).unwrap();
     let earlier = earlier.restrict(slots(0..6), CorruptionFlag::default());
     engine.force_merge().await.unwrap();
-    let valid = valid_rollups(&earlier, &engine.rollups().index(), RollupKind::Spans);
+    let valid = valid_rollups(&earlier, engine.rollups(), RollupKind::Spans);
     assert_eq!(valid.unwrap().len(), 1, "a query that began before the merge");
     drop(earlier);
     assert_eq!(engine.view().blocks().count(), 1);

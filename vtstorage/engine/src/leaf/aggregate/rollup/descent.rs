@@ -1,0 +1,174 @@
+//! Reads the rollups of a query from the highest tier down. Each passes on the rows that it cannot count.
+
+use super::coverage::{RemainingRows, RollupCoverage};
+use super::evaluate::CellEvaluator;
+use super::plan::RollupPlan;
+use super::read;
+use super::validity::BlockResolver;
+use crate::leaf::aggregate::accumulator::GroupAccumulator;
+use crate::leaf::fanout::map_in_parallel;
+use crate::leaf::query::LeafQuery;
+use crate::store::{RollupNode, RollupStore};
+use common_model::time::TimeRange;
+use common_plan::schedule::maybe_yield;
+use std::sync::Arc;
+use std::time::Instant;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::StoredBlock;
+use vtstorage_format::rollup::Cells;
+
+/// A rollup, and the rows of its blocks that are not counted yet.
+struct RollupRequest {
+    node: Arc<RollupNode>,
+    /// `None` for all rows in the query's time range.
+    remaining: Option<Arc<RemainingRows>>,
+}
+
+impl RollupRequest {
+    fn wants(&self, query: &LeafQuery, starts: TimeRange) -> bool {
+        match &self.remaining {
+            Some(remaining) => remaining.overlaps(starts),
+            None => query.plan.range.overlaps(starts.start, starts.end),
+        }
+    }
+}
+
+/// Adds everything that rollups have for `plan` to `total`. Returns the candidate blocks that have other rows, ordered
+/// by day and id, and which of their rows those are.
+pub(in crate::leaf::aggregate) fn add_rollups(
+    query: &Arc<LeafQuery>,
+    plan: Option<RollupPlan>,
+    total: &mut GroupAccumulator,
+) -> Result<(Vec<Arc<StoredBlock>>, RollupCoverage), StorageError> {
+    let mut coverage = RollupCoverage::default();
+    let (Some(store), Some(plan)) = (&query.rollups, plan.map(Arc::new)) else {
+        return Ok((query.candidate_blocks()?, coverage));
+    };
+    if let Some(rules) = query.context.sampling_rules() {
+        store.sampling.record_query(rules, Instant::now());
+    }
+    let index = store.index();
+    let resolver = BlockResolver::new(query);
+    let mut blocks = Vec::new();
+    let mut requests = Vec::new();
+    for partition in query.view.partitions_within(query.plan.range) {
+        query.record_blocks_considered(partition.blocks.len());
+        match resolver.tree(store, &index, partition, plan.kind)? {
+            Some(tree) => {
+                blocks.extend(tree.uncovered.iter().filter_map(|key| resolver.find(key)));
+                requests.extend(requests_for(query, &tree.roots, None));
+            }
+            None => blocks.extend(partition.blocks.newest_first(query.tenant(), query.plan.range)),
+        }
+    }
+    while !requests.is_empty() {
+        let outdated = resolver.outdated_calls(&index, requests.iter().map(|request| &request.node.rollup))?;
+        let is_outdated = |request: &RollupRequest| outdated.contains(&request.node.rollup.number);
+        let (mut finished, usable): (Vec<_>, Vec<_>) = requests.drain(..).partition(is_outdated);
+        finished.extend(add_in_parallel(query, store, &plan, usable, total)?);
+        for request in finished {
+            coverage.has_used_rollups |= request.remaining.is_some();
+            if !request.wants(query, request.node.rollup.scope.starts) {
+                continue;
+            }
+            requests.extend(requests_for(query, &request.node.children, request.remaining.as_ref()));
+            let own_blocks = request.node.own_blocks.iter().filter_map(|key| resolver.find(key));
+            for block in own_blocks.filter(|block| request.wants(query, block.summary.starts())) {
+                blocks.push(block);
+                if let Some(remaining) = &request.remaining {
+                    coverage.insert(block, remaining);
+                }
+            }
+        }
+    }
+    blocks.retain(|block| query.is_candidate(block));
+    blocks.sort_by_key(|block| (block.day, block.id));
+    Ok((blocks.into_iter().cloned().collect(), coverage))
+}
+
+/// Returns a request for each rollup that may have some of the remaining rows.
+fn requests_for(
+    query: &LeafQuery,
+    nodes: &[Arc<RollupNode>],
+    remaining: Option<&Arc<RemainingRows>>,
+) -> impl Iterator<Item = RollupRequest> {
+    let requests = nodes.iter().map(move |node| RollupRequest {
+        node: node.clone(),
+        remaining: remaining.cloned(),
+    });
+    requests.filter(|request| request.wants(query, request.node.rollup.scope.starts))
+}
+
+/// Adds what the rollups have to `total`, and returns the requests with the rows that remain.
+fn add_in_parallel(
+    query: &Arc<LeafQuery>,
+    store: &Arc<RollupStore>,
+    plan: &Arc<RollupPlan>,
+    mut requests: Vec<RollupRequest>,
+    total: &mut GroupAccumulator,
+) -> Result<Vec<RollupRequest>, StorageError> {
+    // Each thread gets a period of its own, so that few groups have to be merged.
+    requests.sort_by_key(|request| request.node.rollup.scope.starts.end);
+    let period_length = requests.len().div_ceil(query.pool.threads());
+    let mut tasks = Vec::new();
+    while !requests.is_empty() {
+        let period = requests.split_off(requests.len().saturating_sub(period_length));
+        tasks.push((period, total.empty_copy()));
+    }
+    tasks.reverse();
+    let shared = (query.clone(), store.clone(), plan.clone());
+    let results = map_in_parallel(query, tasks, move |(mut period, mut groups)| {
+        let (query, store, plan) = &shared;
+        add_period(query, store, plan, &mut period, &mut groups)?;
+        Ok((groups, period))
+    })?;
+    for (groups, period) in results {
+        total.merge(groups)?;
+        requests.extend(period);
+    }
+    total.update_reservation(&query.context)?;
+    Ok(requests)
+}
+
+fn add_period(
+    query: &LeafQuery,
+    store: &RollupStore,
+    plan: &RollupPlan,
+    requests: &mut [RollupRequest],
+    groups: &mut GroupAccumulator,
+) -> Result<(), StorageError> {
+    let mut evaluator = CellEvaluator::new(plan, &query.context);
+    for RollupRequest { node, remaining } in requests {
+        let rollup = &node.rollup;
+        let wanted = remaining
+            .as_ref()
+            .map_or(std::slice::from_ref(&query.plan.range), |rows| &rows.starts);
+        maybe_yield()?;
+        let Some(contents) = &rollup.contents else { continue };
+        // Everything is read before anything is added, so that the blocks can still be scanned after an error.
+        let loaded = store
+            .open_file(rollup)
+            .and_then(|file| read::load(&file, contents, rollup.scope.tier, plan, wanted));
+        match loaded {
+            // An ordinary scan can use the counts in block headers, and cached calls.
+            Ok(None) => {}
+            Ok(Some(loaded)) => {
+                let memory = query.context.scoped();
+                let bytes: usize = loaded.intervals.iter().map(Cells::memory_bytes).sum();
+                memory.reserve(bytes, "reading rollups")?;
+                evaluator.add(&loaded, groups)?;
+                *remaining = Some(loaded.remaining.into());
+            }
+            Err(error) => {
+                tracing::debug!(%error, "cannot read a rollup; scanning its blocks");
+                // Usually it was replaced in the meantime. Otherwise this makes the background job rebuild it.
+                if error.is_corruption()
+                    && let Err(error) = store.remove(&[rollup.number].into())
+                {
+                    tracing::warn!(%error, "cannot delete a damaged rollup");
+                }
+            }
+        }
+    }
+    Ok(())
+}

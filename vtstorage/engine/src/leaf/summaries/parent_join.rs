@@ -1,0 +1,166 @@
+//! Rules out the traces in which no span of one kind has a parent of another kind. It joins parent ids with span ids, so
+//! it also works for traces that are split over several blocks, and for spans that share an id.
+
+use super::locate::{BlockTraceParts, TracePart};
+use crate::leaf::fanout::map_in_parallel;
+use crate::leaf::filter::RowFilter;
+use crate::leaf::query::LeafQuery;
+use common_plan::contract::QueryError;
+use common_plan::query::traces::{RelationMode, SpanRelation, SpanSelector, SpanSetStage, candidate_filter};
+use common_plan::query::{Column, SpanField};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::rows::{LoadedColumn, LoadedValues, RowSet, RowSource};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// The size of the filter of parent ids. Collisions only keep traces that the full evaluation then rejects.
+const BITS_PER_TRACE: usize = 256;
+
+pub(super) struct ParentJoin {
+    parents: RowFilter,
+    children: RowFilter,
+}
+
+/// A set of numbers that several threads add to. Numbers beyond its size wrap around.
+struct SharedBits(Vec<AtomicU64>);
+
+impl SharedBits {
+    fn new(size: usize) -> Self {
+        Self((0..=size / 64).map(|_| AtomicU64::new(0)).collect())
+    }
+
+    fn word(&self, number: u64) -> &AtomicU64 {
+        &self.0[(number / 64) as usize % self.0.len()]
+    }
+
+    fn insert(&self, number: u64) {
+        self.word(number).fetch_or(1 << (number % 64), Ordering::Relaxed);
+    }
+
+    fn contains(&self, number: u64) -> bool {
+        self.word(number).load(Ordering::Relaxed) >> (number % 64) & 1 != 0
+    }
+}
+
+struct JoinState {
+    parent_hashes: SharedBits,
+    traces_with_parents: SharedBits,
+    joined_traces: SharedBits,
+}
+
+/// One of the two passes over the parts of the traces in a block.
+type JoinPass = fn(&ParentJoin, &JoinState, &LeafQuery, &mut dyn RowSource, &[TracePart]) -> Result<(), StorageError>;
+
+impl ParentJoin {
+    /// Returns `None` unless the only selector relates parents and children, each given by a filter.
+    pub(super) fn new(stages: &[SpanSetStage]) -> Result<Option<Self>, QueryError> {
+        let mut selectors = stages.iter().filter(|stage| matches!(stage, SpanSetStage::Select(_)));
+        let (Some(SpanSetStage::Select(SpanSelector::Related { relation, mode, sides })), None) =
+            (selectors.next(), selectors.next())
+        else {
+            return Ok(None);
+        };
+        let (parents, children) = match (relation, &**sides) {
+            _ if *mode == RelationMode::Unrelated => return Ok(None),
+            (SpanRelation::Child, (SpanSelector::Spans(left), SpanSelector::Spans(right))) => (left, right),
+            (SpanRelation::Parent, (SpanSelector::Spans(left), SpanSelector::Spans(right))) => (right, left),
+            _ => return Ok(None),
+        };
+        Ok(Some(Self {
+            parents: RowFilter::compile(&candidate_filter(parents, &[]))?,
+            children: RowFilter::compile(&candidate_filter(children, &[]))?,
+        }))
+    }
+
+    /// Returns for each trace whether its spans in these blocks may include such a pair.
+    pub(super) fn survivors(
+        self: &Arc<Self>,
+        query: &Arc<LeafQuery>,
+        blocks: &Arc<Vec<BlockTraceParts>>,
+        trace_count: usize,
+    ) -> Result<Vec<bool>, StorageError> {
+        let memory = query.context.scoped();
+        memory.reserve(trace_count * BITS_PER_TRACE / 8, "joining spans with their parents")?;
+        let state = Arc::new(JoinState {
+            parent_hashes: SharedBits::new(trace_count * BITS_PER_TRACE),
+            traces_with_parents: SharedBits::new(trace_count),
+            joined_traces: SharedBits::new(trace_count),
+        });
+        let passes: [JoinPass; 2] = [Self::add_parents, Self::find_children];
+        for pass in passes {
+            let shared = (self.clone(), state.clone(), query.clone(), blocks.clone());
+            map_in_parallel(query, (0..blocks.len()).collect(), move |index: usize| {
+                let (join, state, query, blocks) = &shared;
+                let BlockTraceParts { block, parts } = &blocks[index];
+                query.read_unrestricted_block(block, |rows| pass(join, state, query, rows, parts))
+            })?;
+        }
+        Ok((0..trace_count as u64)
+            .map(|trace| state.joined_traces.contains(trace))
+            .collect())
+    }
+
+    fn add_parents(
+        &self,
+        state: &JoinState,
+        query: &LeafQuery,
+        source: &mut dyn RowSource,
+        parts: &[TracePart],
+    ) -> Result<(), StorageError> {
+        for (trace, hash) in id_hashes(query, source, parts, &self.parents, SpanField::SpanId)? {
+            state.parent_hashes.insert(hash);
+            state.traces_with_parents.insert(trace);
+        }
+        Ok(())
+    }
+
+    fn find_children(
+        &self,
+        state: &JoinState,
+        query: &LeafQuery,
+        source: &mut dyn RowSource,
+        parts: &[TracePart],
+    ) -> Result<(), StorageError> {
+        let mut parts = parts.to_vec();
+        parts.retain(|part| state.traces_with_parents.contains(part.trace.into()));
+        for (trace, hash) in id_hashes(query, source, &parts, &self.children, SpanField::ParentSpanId)? {
+            if state.parent_hashes.contains(hash) {
+                state.joined_traces.insert(trace);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// For each row of `parts` that matches and has the id `field`, returns its trace and a hash of the trace and the id.
+fn id_hashes(
+    query: &LeafQuery,
+    source: &mut dyn RowSource,
+    parts: &[TracePart],
+    filter: &RowFilter,
+    field: SpanField,
+) -> Result<Vec<(u64, u64)>, StorageError> {
+    let mut candidates = RowSet::empty(source.row_count());
+    parts.iter().for_each(|part| candidates.insert_range(part.rows.clone()));
+    let matching = filter.filter_candidates(source, query.tenant(), candidates)?;
+    let Some(LoadedColumn {
+        rows,
+        values: LoadedValues::SpanIds(ids),
+    }) = source.load(&Column::Field(field), &matching)?
+    else {
+        return Ok(Vec::new());
+    };
+    let mut parts = parts.iter().peekable();
+    let mut hashes = Vec::new();
+    for (row, id) in rows
+        .row_numbers(ids.len())
+        .zip(&ids)
+        .filter(|(row, _)| matching.contains(*row))
+    {
+        while parts.next_if(|part| part.rows.end <= row).is_some() {}
+        let trace = parts.peek().map(|part| u64::from(part.trace));
+        hashes.extend(trace.map(|trace| (trace, xxh3_64_with_seed(&id.0, trace))));
+    }
+    Ok(hashes)
+}
