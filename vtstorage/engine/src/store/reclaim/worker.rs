@@ -18,7 +18,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 const MIN_DEFERRED_INDEX_BYTES: u64 = 1 << 20;
 /// A start restores a smaller memtable within a few milliseconds.
 const MIN_IDLE_FLUSH_BYTES: u64 = 512 << 10;
-/// The free space that combining small files needs at most.
+/// An estimate of the free space that combining small files needs.
 const SMALL_COMPACTION_BYTES: u64 = 16 << 20;
 
 impl SpaceReclaimer {
@@ -78,6 +78,8 @@ impl SpaceReclaimer {
     }
 
     pub(crate) fn combine_small_files(&self) -> Result<(), StorageError> {
+        // Another compaction can hold the lock for minutes, so earlier checks would be stale.
+        let _compaction = self.compaction_lock.lock();
         // Like RocksDB's own compactions of these families, it is off until a start without a suspect file.
         let corruption = self.blocks.corruption();
         if corruption.was_suspect || corruption.is_suspect() || self.disk.is_read_only() {
@@ -87,7 +89,6 @@ impl SpaceReclaimer {
         if self.disk.spare_bytes() < self.context.rocks.memtable_size() + SMALL_COMPACTION_BYTES {
             return Ok(());
         }
-        let _compaction = self.compaction_lock.lock();
         self.context.ensure_open()?;
         self.context.rocks.combine_small_files()
     }
