@@ -68,19 +68,24 @@ impl RocksStore {
         self.compact_range(name, None, None, &CompactOptions::default())
     }
 
-    /// Combines the small files of the families that belong to no partition. The keys of a queue only ascend, so RocksDB
-    /// moves its files to the last level without compacting them, even if they hold nothing but tombstones. Each backup
-    /// would leave one behind for good.
-    pub(crate) fn combine_small_files(&self) -> Result<(), StorageError> {
-        for name in families::FIXED {
-            let files = self.db().get_column_family_metadata_cf(&self.family(name)?);
-            if files.file_count > MAX_SMALL_FILES && files.size < files.file_count as u64 * SMALL_FILE_BYTES {
-                let mut options = CompactOptions::default();
-                options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
-                self.compact_range(name, None, None, &options)?;
-            }
-        }
-        Ok(())
+    /// Returns the families that belong to no partition and have many small files. The keys of a queue only ascend, so
+    /// RocksDB moves its files to the last level without compacting them, even if they hold nothing but tombstones. Each
+    /// backup would leave one behind for good.
+    pub(crate) fn families_with_small_files(&self) -> Vec<&'static str> {
+        let has_small_files = |name: &&str| {
+            self.family(name).is_ok_and(|family| {
+                let files = self.db().get_column_family_metadata_cf(&family);
+                files.file_count > MAX_SMALL_FILES && files.size < files.file_count as u64 * SMALL_FILE_BYTES
+            })
+        };
+        families::FIXED.into_iter().filter(has_small_files).collect()
+    }
+
+    /// Like [`Self::compact_family`], but also rewrites the files that are already in the last level.
+    pub(crate) fn combine_files(&self, name: &str) -> Result<(), StorageError> {
+        let mut options = CompactOptions::default();
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        self.compact_range(name, None, None, &options)
     }
 
     /// Compacts some chunk files of a partition, if it exists.

@@ -117,7 +117,10 @@ impl SpaceReclaimer {
             }
         }
         self.truncate_log_if_due()?;
-        outcome.and(self.compact_indexes()).and(self.combine_new_files())
+        outcome
+            .and(self.compact_indexes())
+            .and(self.combine_new_files())
+            .and(self.combine_small_files())
     }
 
     fn remove_garbage(
@@ -195,6 +198,28 @@ impl SpaceReclaimer {
         days.retain(|day| rocks.new_file_count(&Partition::new(*day).chunks) >= COMBINED_CHUNK_FILES);
         days.retain(|day| self.can_compact(*day));
         days
+    }
+
+    fn combine_small_files(&self) -> Result<(), StorageError> {
+        let rocks = &self.context.rocks;
+        for name in self.families_to_combine() {
+            self.context.ensure_open()?;
+            // The memtable is written twice: by a flush, and then by the compaction.
+            let bytes = rocks.family_size(name) + 2 * rocks.family_memtable_size(name);
+            if let Ok(_reservation) = self.budget.reserve(bytes, Urgency::Required) {
+                rocks.combine_files(name)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn families_to_combine(&self) -> Vec<&'static str> {
+        // Like RocksDB's own compactions of these families, this is off until a start without a suspect file.
+        let corruption = self.blocks.corruption();
+        if corruption.was_suspect || corruption.is_suspect() || self.disk.is_read_only() {
+            return Vec::new();
+        }
+        self.context.rocks.families_with_small_files()
     }
 
     pub(crate) fn truncate_log_if_due(&self) -> Result<(), StorageError> {

@@ -18,8 +18,6 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 const MIN_DEFERRED_INDEX_BYTES: u64 = 1 << 20;
 /// A start restores a smaller memtable within a few milliseconds.
 const MIN_IDLE_FLUSH_BYTES: u64 = 512 << 10;
-/// An estimate of the free space that combining small files needs.
-const SMALL_COMPACTION_BYTES: u64 = 16 << 20;
 
 impl SpaceReclaimer {
     /// Main loop of the compaction thread.
@@ -57,10 +55,11 @@ impl SpaceReclaimer {
                 || deleted >= self.step_bytes()
                 || self.disk.has_borrowed()
                 || self.budget.is_waiting(SpaceConsumer::RoutineCompaction)
-                || !self.days_with_many_new_files().is_empty();
+                || !self.days_with_many_new_files().is_empty()
+                || !self.families_to_combine().is_empty();
             let outcome = if is_due { self.reclaim() } else { Ok(()) };
             has_unfinished_work = outcome.is_err();
-            match outcome.and_then(|()| self.combine_small_files()) {
+            match outcome {
                 Ok(()) => {}
                 Err(StorageError::Closed) => return,
                 Err(error) => tracing::warn!(%error, "cannot compact RocksDB's files; retrying"),
@@ -75,22 +74,6 @@ impl SpaceReclaimer {
         if self.compaction_lock.try_lock_for(SHUTDOWN_TIMEOUT).is_none() {
             self.context.rocks.stop_background_work();
         }
-    }
-
-    pub(crate) fn combine_small_files(&self) -> Result<(), StorageError> {
-        // Another compaction can hold the lock for minutes, so earlier checks would be stale.
-        let _compaction = self.compaction_lock.lock();
-        // Like RocksDB's own compactions of these families, it is off until a start without a suspect file.
-        let corruption = self.blocks.corruption();
-        if corruption.was_suspect || corruption.is_suspect() || self.disk.is_read_only() {
-            return Ok(());
-        }
-        // A compaction first flushes the memtable of its family.
-        if self.disk.spare_bytes() < self.context.rocks.memtable_size() + SMALL_COMPACTION_BYTES {
-            return Ok(());
-        }
-        self.context.ensure_open()?;
-        self.context.rocks.combine_small_files()
     }
 
     /// Has the indexes of partitions that have just settled checked for tombstones. Returns true if there are any.

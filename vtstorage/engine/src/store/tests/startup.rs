@@ -191,7 +191,7 @@ async fn files_with_only_tombstones_do_not_accumulate() {
         write(&engine, message("shop", spans(round * 10, 10, 2))).await.unwrap();
         engine.force_flush().await.unwrap();
     }
-    engine.inner.reclaimer.combine_small_files().unwrap();
+    engine.inner.reclaimer.reclaim().unwrap();
     let files = engine.inner.rocks.db().live_files().unwrap();
     assert!(files.iter().filter(|file| file.column_family_name == "wal").count() <= 4);
     assert_eq!(engine.stats().rows, 120);
