@@ -30,7 +30,7 @@ use common_server::tenancy::TenantLimiter;
 use std::io;
 use std::sync::Arc;
 use tower_http::compression::{CompressionLayer, CompressionLevel};
-use vtselect_runner::http::{add_cost_headers, add_estimated_header, add_partial_reason, track_body_memory};
+use vtselect_runner::http::{add_caveat_headers, add_cost_headers, track_body_memory};
 use vtselect_runner::query::{DownsamplingClient, QueryRunner};
 
 /// Base paths of the Jaeger API: the one that VictoriaTraces uses, and a short one.
@@ -240,12 +240,11 @@ fn routes(config: &SelectConfig, runner: Arc<QueryRunner>, prometheus: Arc<Prome
     with_query_layers(router, &runner).merge(admin_routes)
 }
 
-/// Adds the middleware that counts requests, tracks body memory, sets the headers for estimates, partial results and
-/// cost, and compresses responses if the client accepts that.
+/// Adds the middleware that counts requests, tracks body memory, sets the headers for caveats and cost, and
+/// compresses responses if the client accepts that.
 fn with_query_layers(router: Router, runner: &QueryRunner) -> Router {
     router
-        .layer(from_fn(add_estimated_header))
-        .layer(from_fn(add_partial_reason))
+        .layer(from_fn(add_caveat_headers))
         .layer(from_fn(add_cost_headers))
         .layer(from_fn_with_state(runner.body_memory().clone(), track_body_memory))
         .layer(from_fn(victoriatraces::handle_options))
@@ -537,7 +536,7 @@ mod tests {
             if !context.is_partial_allowed() {
                 return Err(QueryError::Unavailable("a node is away".into()));
             }
-            context.partial().set_with_cause("the bucket is down");
+            context.caveats().mark_partial_with_cause("the bucket is down");
             let span = Span {
                 trace_id: TraceId([7; 16]),
                 ..Span::default()

@@ -6,7 +6,7 @@ use common_model::ids::TenantId;
 use common_model::span::sampling::SamplingRules;
 use common_model::span::{Span, SpanKind, SpanLink};
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::contract::{PlanOptions, QueryContext};
+use common_plan::contract::{Estimate, PlanOptions, QueryContext};
 use common_plan::query::states::State;
 use common_plan::query::{
     AggregateFunction, AggregateQuery, FunctionKind, QueryPlan, QueryResult, QueryShape, SpanFilter,
@@ -49,7 +49,10 @@ pub async fn counts_are_weighted_and_marked_as_estimates(harness: &StoreHarness)
         let [State::Count(count)] = groups.group_states(0)[..] else {
             panic!("no count")
         };
-        assert_eq!((count.get(), context.downsampled().is_set()), expected);
+        assert_eq!(
+            (count.get(), context.caveats().has_estimate(Estimate::Downsampled)),
+            expected
+        );
     }
 }
 
@@ -84,8 +87,11 @@ pub async fn sampling_rates_apply_only_on_request(harness: &StoreHarness) {
         let [State::Count(count)] = groups.group_states(0)[..] else {
             panic!("no count")
         };
-        assert_eq!((count.get(), context.sampled().is_set()), (expected, extrapolates));
-        assert!(!context.downsampled().is_set());
+        assert_eq!(
+            (count.get(), context.caveats().has_estimate(Estimate::Sampled)),
+            (expected, extrapolates)
+        );
+        assert!(!context.caveats().has_estimate(Estimate::Downsampled));
     }
 }
 

@@ -10,7 +10,7 @@ use common_model::span::sampling::{RateSource, SamplingRules};
 use common_model::span::weight::{self, MAX_WEIGHT};
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
-use common_plan::contract::QueryError;
+use common_plan::contract::{Estimate, QueryError};
 use common_plan::query::sampling::input_column;
 use common_plan::query::scalar::{BucketSize, BucketSpec};
 use common_plan::query::{Column, GroupKey, GroupKeyValue, SpanFilter};
@@ -29,7 +29,10 @@ impl WeightKeys {
     /// Returns `None` if all spans that `reader` has counted so far have weight 1.
     pub(super) fn for_reader(reader: &AnalysisReader<'_>) -> Option<Self> {
         let context = reader.context;
-        let rules = context.sampling_rules().filter(|_| context.sampled().is_set()).cloned();
+        let rules = context
+            .sampling_rules()
+            .filter(|_| context.caveats().has_estimate(Estimate::Sampled))
+            .cloned();
         let mut keys = vec![group_by(Column::weight())];
         for input in rules.iter().flat_map(SamplingRules::readers) {
             if input.applied_sources().next().is_none() {
@@ -45,7 +48,7 @@ impl WeightKeys {
             let column = input_column(&input.input);
             keys.push(GroupKey { column, bucket });
         }
-        (rules.is_some() || context.downsampled().is_set()).then_some(Self { keys, rules })
+        (rules.is_some() || context.caveats().has_estimate(Estimate::Downsampled)).then_some(Self { keys, rules })
     }
 
     /// Keeps the random values, for a query that has a group per trace anyway.

@@ -33,7 +33,7 @@ pub(super) fn explain(
     extra_conditions: Vec<ArgumentCondition>,
     fallback_message: &str,
 ) -> ToolResult {
-    call.session.partial().check_empty_result()?;
+    call.session.caveats().check_empty_result()?;
     let range = selection.range;
     let from_stages = stage_conditions(selection);
     let selection_filters = with_filters(selection.conditions.clone())?;

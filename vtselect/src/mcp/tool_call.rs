@@ -8,7 +8,7 @@ use crate::api_error::{PlainTextFormat, QueryApiError};
 use crate::tempo::metrics::{MetricsIntervals, MetricsSeriesSet, query_series};
 use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::contract::QueryError;
+use common_plan::contract::{Estimate, QueryError};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
 use common_plan::schedule::while_blocked;
 use common_server::running_queries::QueryCaller;
@@ -80,20 +80,20 @@ pub(super) async fn run(
         session.mark_completed();
     }
     if let Ok(report) = &mut result {
-        if let Some(warning) = session.context().sampling_signs().get().warning() {
+        if let Some(warning) = session.context().caveats().sampling_signs().warning() {
             report.prepend_warning(&format!("SAMPLING: {warning}."));
         }
-        if let Some(warning) = session.partial().data_warning() {
+        if let Some(warning) = session.caveats().data_warning() {
             report.prepend_warning(&super::render::escape_hidden(warning));
         }
-        if session.context().sampled().is_set() {
+        if session.context().caveats().has_estimate(Estimate::Sampled) {
             report.prepend_warning(SAMPLED_WARNING);
         }
-        if session.context().downsampled().is_set() {
+        if session.context().caveats().has_estimate(Estimate::Downsampled) {
             report.prepend_warning(ESTIMATED_WARNING);
         }
     }
-    if let Some(warning) = session.partial().warning() {
+    if let Some(warning) = session.caveats().partial_warning() {
         let (Ok(report) | Err(ToolError(report))) = &mut result;
         report.prepend_warning(&format!("PARTIAL RESULT: {warning}."));
     }

@@ -19,7 +19,7 @@ use super::warnings::LabelWarnings;
 use common_model::ids::TenantId;
 use common_model::span::sampling::SamplingSigns;
 use common_model::time::TimeRange;
-use common_plan::contract::{PlanHints, QueryContext, QueryError};
+use common_plan::contract::{Estimate, PlanHints, QueryContext, QueryError};
 use common_plan::query::{AggregateGroups, CatalogQuery, Column, QueryPlan, QueryResult, QueryShape, SpanFilter};
 use common_plan::schedule::maybe_yield;
 use std::collections::{BTreeSet, HashSet};
@@ -143,7 +143,7 @@ impl PromqlSession {
     ) -> Result<Arc<SharedPlanResult>, PromApiError> {
         let execute = async {
             let groups = self.run_group_plan(plan, long_spans, PlanHints::default()).await?;
-            let partial_cause = self.session.partial().cause();
+            let partial_cause = self.session.caveats().partial_cause();
             let estimated = self.is_estimated();
             Ok(SharedPlanResult {
                 groups,
@@ -167,14 +167,16 @@ impl PromqlSession {
             ended = context.ended() => return Err(ended.into()),
         };
         if let Some(cause) = &result.partial_cause {
-            context.partial().set_with_cause(cause);
+            context.caveats().mark_partial_with_cause(cause);
         }
         if let Some(warning) = &result.data_warning {
-            context.partial().set_data_warning(warning);
+            context.caveats().set_data_warning(warning);
         }
-        context.downsampled().set_if(result.downsampled);
-        context.sampled().set_if(result.sampled);
-        context.sampling_signs().add(result.sampling_signs);
+        context
+            .caveats()
+            .add_estimate_if(Estimate::Downsampled, result.downsampled);
+        context.caveats().add_estimate_if(Estimate::Sampled, result.sampled);
+        context.caveats().add_sampling_signs(result.sampling_signs);
         if result.estimated {
             context.mark_estimated();
         }
@@ -408,21 +410,21 @@ impl PromqlSession {
 
     /// True if spans of a downsampled partition have been counted so far.
     pub(super) fn used_downsampled_data(&self) -> bool {
-        self.session.context().downsampled().is_set()
+        self.session.context().caveats().has_estimate(Estimate::Downsampled)
     }
 
     /// True if spans have been counted by their sampling rate so far.
     pub(super) fn used_sampling_rates(&self) -> bool {
-        self.session.context().sampled().is_set()
+        self.session.context().caveats().has_estimate(Estimate::Sampled)
     }
 
     /// The warning about data that was not understood.
     pub(super) fn data_warning(&self) -> Option<String> {
-        self.session.partial().data_warning().map(str::to_owned)
+        self.session.caveats().data_warning().map(str::to_owned)
     }
 
     pub(super) fn sampling_signs(&self) -> SamplingSigns {
-        self.session.context().sampling_signs().get()
+        self.session.context().caveats().sampling_signs()
     }
 
     /// True if some values so far are estimated from a sample of the message links.

@@ -27,7 +27,7 @@ impl SpanSource for HugeTraceSource {
                     what: "joining a huge trace".into(),
                 });
             }
-            context.partial().add_truncated_trace(TraceId([0xaa; 16]), 1_000_000);
+            context.caveats().add_truncated_trace(TraceId([0xaa; 16]), 1_000_000);
         }
         self.0.query(plan, context).await
     }

@@ -117,7 +117,7 @@ impl TempoCall {
                 .await?;
             merged.result.merge(output.result);
             merged.result.finish(&plan);
-            merged.partial.include(&output.partial);
+            merged.caveats.include(&output.caveats);
         }
         Ok(merged)
     }

@@ -140,11 +140,11 @@ impl RunningTempoSearch {
             self.subranges.clear();
         }
         if self.subranges.is_empty() && self.seen_trace_ids.is_empty() {
-            self.session.context().partial().check_empty_result()?;
+            self.session.context().caveats().check_empty_result()?;
         }
         // Only at the end, because a partial search without matches is an error.
         if self.subranges.is_empty() {
-            self.session.context().partial().set_if_truncated();
+            self.session.context().caveats().mark_partial_if_truncated();
         }
         self.progress.stats.add(&stats);
         self.progress.completed_parts = self.progress.total_parts - self.subranges.len() as u32;

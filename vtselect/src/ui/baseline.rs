@@ -19,7 +19,7 @@ pub(super) async fn trace_anomalies(State(api): State<Arc<UiApi>>, request: UiRe
     let reader = request.reader(&session);
     let trace = reader.detailed_trace(ids.first().copied().unwrap_or_default()).await?;
     if trace.is_none() {
-        session.partial().check_not_found()?;
+        session.caveats().check_not_found()?;
     }
     let trace = trace.ok_or_else(|| UiApiError::not_found("trace not found"))?;
     let diagnosis = reader.diagnose(trace).await?;

@@ -25,7 +25,7 @@ pub(super) async fn compare(State(api): State<Arc<UiApi>>, request: UiRequest) -
     let session = request.begin_session(&api).await?;
     let outcome = request.reader(&session).compare(subject, other).await?;
     if matches!(outcome, ComparisonOutcome::NotStored(_)) {
-        session.partial().check_empty_result()?;
+        session.caveats().check_empty_result()?;
     }
     let response = render_json(&session, move |out| match outcome {
         ComparisonOutcome::Compared(comparison) => write_comparison(out, &comparison),

@@ -57,7 +57,7 @@ pub(super) async fn message(State(api): State<Arc<UiApi>>, request: UiRequest) -
     let text = request.reader(&session).full_text(trace, span, &hash).await?;
     session.mark_completed();
     if text.is_none() {
-        session.partial().check_not_found()?;
+        session.caveats().check_not_found()?;
     }
     let text = text.ok_or_else(|| UiApiError::not_found("message not found"))?;
     let body = json!({"text": text});

@@ -60,10 +60,10 @@ pub(super) async fn outline(State(api): State<Arc<UiApi>>, request: UiRequest) -
         }
     }
     if outlines.is_empty() {
-        session.partial().check_empty_result()?;
+        session.caveats().check_empty_result()?;
     }
-    let truncation = ids.iter().find_map(|id| session.partial().truncation_warning(*id));
-    session.partial().set_if_truncated();
+    let truncation = ids.iter().find_map(|id| session.caveats().truncation_warning(*id));
+    session.caveats().mark_partial_if_truncated();
     let partial = session.is_partial();
     render_json(&session, move |out| {
         write_response(out, outlines, with_analysis, partial, truncation.as_deref())

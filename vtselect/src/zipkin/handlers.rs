@@ -33,7 +33,7 @@ pub(super) async fn services(
             .collect(),
         _ => BTreeSet::new(),
     };
-    respond_with_list(&api, &call, &names, output.partial.is_set())
+    respond_with_list(&api, &call, &names, output.caveats.is_partial())
 }
 
 /// `GET /api/v2/spans?serviceName=`: returns the span names of a service.
@@ -53,7 +53,7 @@ pub(super) async fn span_names(
         QueryResult::Operations(found) => found.iter().map(|operation| &*operation.name).collect(),
         _ => BTreeSet::new(),
     };
-    respond_with_list(&api, &call, &names, output.partial.is_set())
+    respond_with_list(&api, &call, &names, output.caveats.is_partial())
 }
 
 /// `GET /api/v2/traces`: searches for traces.
@@ -115,7 +115,7 @@ pub(super) async fn dependencies(
         QueryResult::Groups { groups, .. } => dependency_links(groups),
         _ => Vec::new(),
     };
-    respond_with_list(&api, &call, &links, output.partial.is_set())
+    respond_with_list(&api, &call, &links, output.caveats.is_partial())
 }
 
 #[derive(Serialize)]
@@ -172,14 +172,14 @@ async fn respond_with_traces(
         return Err(ZipkinApiError::unexpected());
     };
     if found.is_empty() {
-        session.partial().check_not_found()?;
+        session.caveats().check_not_found()?;
         if let Some(id) = single_id {
             return Err(ZipkinApiError::not_found(format!("trace {id} not found")));
         }
     }
-    let partial_cause = session.partial().cause();
-    span::add_truncation_warnings(&mut found, session.partial());
-    session.partial().set_if_truncated();
+    let partial_cause = session.caveats().partial_cause();
+    span::add_truncation_warnings(&mut found, session.caveats());
+    session.caveats().mark_partial_if_truncated();
     let write = move |out: &mut ResponseWriter| {
         out.hold(spans_bytes(found.iter().flat_map(|found| &found.trace.spans)))?;
         let write_trace = |out: &mut ResponseWriter, found: &RankedTrace| {

@@ -3,7 +3,7 @@
 use common_model::ids::TraceId;
 use common_model::span::{Resource, SERVICE_NAME, Span, SpanEvent, SpanKind, StatusCode};
 use common_model::value::{AttrValue, Attribute, find};
-use common_plan::contract::{PartialResultFlag, QueryError};
+use common_plan::contract::{QueryCaveats, QueryError};
 use common_plan::query::RankedTrace;
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -74,9 +74,9 @@ pub(super) fn write_trace(
 }
 
 /// Tags the first span of each trace that was truncated, because the Zipkin UI does not show response headers.
-pub(super) fn add_truncation_warnings(found: &mut [RankedTrace], partial: &PartialResultFlag) {
+pub(super) fn add_truncation_warnings(found: &mut [RankedTrace], caveats: &QueryCaveats) {
     for RankedTrace { trace, .. } in found {
-        if let Some((first, warning)) = trace.spans.first_mut().zip(partial.truncation_warning(trace.trace_id)) {
+        if let Some((first, warning)) = trace.spans.first_mut().zip(caveats.truncation_warning(trace.trace_id)) {
             first.attributes.retain(|attribute| &*attribute.key != WARNING_TAG);
             first.attributes.push(Attribute::new(WARNING_TAG, warning));
         }

@@ -51,7 +51,7 @@ pub(super) async fn keys(State(api): State<Arc<ZipkinApi>>, call: ZipkinApiCall)
             .filter(|(level, key)| *level != AttrLevel::Scope && !key.is_empty());
         keys.extend(tag_names.map(|(_, key)| &**key));
     }
-    respond_with_list(&api, &call, &keys, output.partial.is_set())
+    respond_with_list(&api, &call, &keys, output.caveats.is_partial())
 }
 
 /// `GET /api/v2/autocompleteValues?key=`.
@@ -109,5 +109,5 @@ async fn respond_with_values(
             }
         }
     }
-    respond_with_list(api, call, &values, output.partial.is_set())
+    respond_with_list(api, call, &values, output.caveats.is_partial())
 }

@@ -1,12 +1,9 @@
 //! Encodes query results as a stream of response frames.
 
 use common_cluster::{NodeResponsePart, NodeResponseStream};
-use common_plan::contract::{
-    CostMeter, EstimateFlag, PartialResultFlag, QueryContext, QueryError, RollupRowCounter, SharedSamplingSigns,
-};
+use common_plan::contract::{CostMeter, QueryCaveats, QueryContext, QueryError, RollupRowCounter};
 use common_plan::query::{QueryResult, ResultRowBatch};
 use common_plan::wire::WireSchema;
-use common_server::rpc::messages::truncated_traces_to_proto;
 use common_server::rpc::proto::AnswerFrame;
 use common_server::rpc::{result_frames, status};
 use futures::stream::{self, BoxStream, StreamExt as _};
@@ -25,23 +22,17 @@ pub(super) type QueryFrameStream = BoxStream<'static, Result<AnswerFrame, Status
 
 /// Shared handles that a query updates while it runs. The end frame reports their final values.
 pub(super) struct ResultMetadata {
-    downsampled: EstimateFlag,
-    sampled: EstimateFlag,
-    sampling_signs: SharedSamplingSigns,
     cost: CostMeter,
     rollup_rows: RollupRowCounter,
-    partial: PartialResultFlag,
+    caveats: QueryCaveats,
 }
 
 impl ResultMetadata {
     pub(super) fn from_context(context: &QueryContext) -> Self {
         Self {
-            downsampled: context.downsampled().clone(),
-            sampled: context.sampled().clone(),
-            sampling_signs: context.sampling_signs().clone(),
             cost: context.cost().clone(),
             rollup_rows: context.rollup_rows().clone(),
-            partial: context.partial().clone(),
+            caveats: context.caveats().clone(),
         }
     }
 }
@@ -64,12 +55,7 @@ pub(super) fn frames(
         let _ = &guards;
         if let Ok(AnswerFrame { end: Some(end), .. }) = &mut frame {
             let cost = metadata.cost.read();
-            end.thinned = metadata.downsampled.is_set();
-            end.sampled = metadata.sampled.is_set();
-            end.sampling_signs = metadata.sampling_signs.get().0;
-            end.reads_sampling_settings = true;
-            end.partial_cause = metadata.partial.recorded_causes();
-            end.truncated_traces = truncated_traces_to_proto(&metadata.partial);
+            result_frames::write_caveats(&metadata.caveats, end);
             end.bucket_requests = cost.requests;
             end.bucket_price = cost.price;
             end.rollup_rows = metadata.rollup_rows.read();

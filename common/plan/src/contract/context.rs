@@ -1,13 +1,13 @@
-//! Per-query state: deadline, cancellation, memory budget, and whether the result may be, or is, partial.
+//! Per-query state: deadline, cancellation, memory budget, and the caveats of the result.
 
 use super::memory::QueryMemory;
 use super::{
-    CostMeter, PartialResultFlag, PlanHints, PlanOptions, QueryError, QueryMemoryPool, QueryUsage, RollupRowCounter,
-    TraceSizeLimit,
+    CostMeter, Estimate, PlanHints, PlanOptions, QueryCaveats, QueryError, QueryMemoryPool, QueryUsage,
+    RollupRowCounter, TraceSizeLimit,
 };
-use common_model::span::sampling::{SamplingRules, SamplingSigns, SamplingWeight};
+use common_model::span::sampling::{SamplingRules, SamplingWeight};
 use common_model::span::{Span, weight};
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
@@ -30,11 +30,7 @@ struct QueryContextInner {
     memory: QueryMemory,
     /// Cluster state version that the query started with; 0 if it is not set.
     first_version: AtomicU64,
-    partial: PartialResultFlag,
-    estimated: AtomicBool,
-    downsampled: EstimateFlag,
-    sampled: EstimateFlag,
-    sampling_signs: SharedSamplingSigns,
+    caveats: QueryCaveats,
     rollup_rows: RollupRowCounter,
     usage: QueryUsage,
     cost: CostMeter,
@@ -55,11 +51,7 @@ impl QueryContextInner {
             on_cancel: Notify::new(),
             memory,
             first_version: AtomicU64::new(0),
-            partial: PartialResultFlag::default(),
-            estimated: AtomicBool::new(false),
-            downsampled: EstimateFlag::default(),
-            sampled: EstimateFlag::default(),
-            sampling_signs: SharedSamplingSigns::default(),
+            caveats: QueryCaveats::default(),
             rollup_rows: RollupRowCounter::default(),
             usage: QueryUsage::default(),
             cost: CostMeter::default(),
@@ -78,42 +70,6 @@ impl QueryContextInner {
         } else {
             Ok(())
         }
-    }
-}
-
-/// Records one reason why the numbers of a query are estimates. Cheap to clone, and does not keep the query's memory
-/// reserved.
-#[derive(Clone, Debug, Default)]
-pub struct EstimateFlag(Arc<AtomicBool>);
-
-impl EstimateFlag {
-    /// Sets the flag if the argument is true. Call this before the affected numbers are returned.
-    pub fn set_if(&self, is_estimate: bool) {
-        // Threads call this for every span, so only write the first time.
-        if is_estimate && !self.is_set() {
-            self.0.store(true, Ordering::Release);
-        }
-    }
-
-    pub fn is_set(&self) -> bool {
-        self.0.load(Ordering::Acquire)
-    }
-}
-
-/// Collects the [`SamplingSigns`] of the spans that a query counts. Shared like an [`EstimateFlag`].
-#[derive(Clone, Debug, Default)]
-pub struct SharedSamplingSigns(Arc<AtomicU32>);
-
-impl SharedSamplingSigns {
-    pub fn add(&self, signs: SamplingSigns) {
-        // Threads call this for every span, so only write the first time.
-        if !self.get().contains(signs) {
-            self.0.fetch_or(signs.0, Ordering::Release);
-        }
-    }
-
-    pub fn get(&self) -> SamplingSigns {
-        SamplingSigns(self.0.load(Ordering::Acquire))
     }
 }
 
@@ -203,18 +159,10 @@ impl QueryContext {
         self.new_child(false)
     }
 
-    /// Creates a child for plans whose data is not part of the result. It has its own flags in place of the root
+    /// Creates a child for plans whose data is not part of the result. It has its own caveats in place of the root
     /// query's, so these plans mark the result neither as partial nor as an estimate.
     pub fn auxiliary(&self) -> Self {
         self.new_child(true)
-    }
-
-    /// Returns the context whose flags describe the result that this one contributes to.
-    fn result_owner(&self) -> &QueryContextInner {
-        match &self.inner.parent {
-            Some(parent) if !self.inner.is_auxiliary => parent.result_owner(),
-            _ => &self.inner,
-        }
     }
 
     fn new_child(&self, is_auxiliary: bool) -> Self {
@@ -428,22 +376,20 @@ impl QueryContext {
 
     /// Marks the result as partial. Call this before the next part of the result is sent.
     pub fn mark_partial(&self) {
-        self.partial().set();
+        self.caveats().mark_partial();
     }
 
     /// True if the parts sent so far omit data. Once the result has ended, this applies to the entire result.
     pub fn is_partial(&self) -> bool {
-        self.partial().is_set()
+        self.caveats().is_partial()
     }
 
-    /// The root query's record of whether its result is partial, and why.
-    pub fn partial(&self) -> &PartialResultFlag {
-        &self.result_owner().partial
-    }
-
-    /// The root query's record of whether it has counted downsampled spans.
-    pub fn downsampled(&self) -> &EstimateFlag {
-        &self.result_owner().downsampled
+    /// The caveats of the result that this context contributes to.
+    pub fn caveats(&self) -> &QueryCaveats {
+        match &self.inner.parent {
+            Some(parent) if !self.inner.is_auxiliary => parent.caveats(),
+            _ => &self.inner.caveats,
+        }
     }
 
     pub fn extrapolates(&self) -> bool {
@@ -455,32 +401,22 @@ impl QueryContext {
         self.options.sampling.as_ref()
     }
 
-    /// The signs of the spans that the root query has counted so far.
-    pub fn sampling_signs(&self) -> &SharedSamplingSigns {
-        &self.result_owner().sampling_signs
-    }
-
     /// Returns the sampling weight of `span` in this query, without counting it.
     pub fn sampling_weight(&self, span: &Span) -> SamplingWeight {
         self.sampling_rules()
             .map_or(SamplingWeight::ONE, |rules| rules.weigh(span))
     }
 
-    /// The root query's record of whether it has applied a sampling weight above 1.
-    pub fn sampled(&self) -> &EstimateFlag {
-        &self.result_owner().sampled
-    }
-
-    /// Returns the number of times that this query counts `span`, and sets the estimate flags that apply.
+    /// Returns the number of times that this query counts `span`, and adds the caveats that apply.
     pub fn weigh(&self, span: &Span) -> u32 {
         self.apply_weights(span.weight(), self.sampling_weight(span))
     }
 
     /// Like [`Self::weigh`], for a span with these weights.
     pub fn apply_weights(&self, downsampling: u32, sampling: SamplingWeight) -> u32 {
-        self.downsampled().set_if(downsampling > 1);
-        self.sampled().set_if(sampling.weight > 1);
-        self.sampling_signs().add(sampling.signs);
+        self.caveats().add_estimate_if(Estimate::Downsampled, downsampling > 1);
+        self.caveats().add_estimate_if(Estimate::Sampled, sampling.weight > 1);
+        self.caveats().add_sampling_signs(sampling.signs);
         weight::combine(downsampling, sampling.weight)
     }
 
@@ -511,16 +447,6 @@ impl QueryContext {
 
     pub fn are_weights_forbidden(&self) -> bool {
         self.options.weights_forbidden
-    }
-
-    /// Records that some numbers in the result are estimated from a sample, which the query took to stay within its
-    /// limits.
-    pub fn mark_estimated(&self) {
-        self.result_owner().estimated.store(true, Ordering::Release);
-    }
-
-    pub fn is_estimated(&self) -> bool {
-        self.result_owner().estimated.load(Ordering::Acquire)
     }
 
     /// Returns the state of the outermost ancestor, or of this context if it has no parent.

@@ -16,7 +16,7 @@ pub struct PlanOptions {
     /// The caller runs a release that ignores span weights and would count every span as one.
     pub weights_forbidden: bool,
     /// If set, a trace above this limit, or too large for the query's memory, does not fail the plan. A store returns
-    /// some of its spans or evaluates it in pieces, and [records that](super::PartialResultFlag::add_truncated_trace).
+    /// some of its spans or evaluates it in pieces, and [records that](super::QueryCaveats::add_truncated_trace).
     /// Never set it for a plan that copies or deletes data.
     pub trace_limit: Option<TraceSizeLimit>,
     pub hints: PlanHints,

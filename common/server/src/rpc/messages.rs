@@ -3,11 +3,9 @@
 use super::proto::{self, QueryRequest};
 use bytes::Bytes;
 use common_cluster::{Extent, ExtentRange, NodeQuery, SlotSet};
-use common_model::ids::{Epoch, TraceId};
+use common_model::ids::Epoch;
 use common_model::span::sampling::{SamplingRules, SamplingSettings, SamplingSource};
-use common_plan::contract::{
-    PartialResultFlag, PlanHints, PlanOptions, QueryContext, QueryError, QueryMemoryPool, TraceSizeLimit,
-};
+use common_plan::contract::{PlanHints, PlanOptions, QueryContext, QueryError, QueryMemoryPool, TraceSizeLimit};
 use common_plan::wire::{WireSchema, decode_plan, encode_plan};
 use std::sync::Arc;
 use std::time::Duration;
@@ -104,15 +102,6 @@ pub fn query_from_proto(
         last_resort: request.last_resort,
     };
     Ok((query, schema, context.with_options(options)))
-}
-
-/// Lists the truncated traces of a result for the end of a response.
-pub fn truncated_traces_to_proto(partial: &PartialResultFlag) -> Vec<proto::TruncatedTrace> {
-    let to_proto = |(trace, stored_spans): (TraceId, u64)| proto::TruncatedTrace {
-        trace_id: Bytes::copy_from_slice(&trace.0),
-        stored_spans,
-    };
-    partial.truncated_traces().into_iter().map(to_proto).collect()
 }
 
 fn sampling_to_proto(rules: &SamplingRules) -> proto::SamplingSettings {

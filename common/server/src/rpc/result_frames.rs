@@ -1,13 +1,15 @@
 //! Splits a node's query result into the frames of a stream, and reassembles it.
 
 use super::MAX_FRAME_PAYLOAD_BYTES;
-use super::proto::{AnswerEnd, AnswerFrame};
+use super::proto::{AnswerEnd, AnswerFrame, ResultCaveat, TruncatedTrace};
 use bytes::{Bytes, BytesMut};
 use common_cluster::NodeResponsePart;
 use common_model::ids::TraceId;
 use common_model::otlp::ResourceCache;
 use common_model::span::sampling::{SamplingSettings, SamplingSigns};
-use common_plan::contract::{ObjectStorageCost, QueryContext, QueryError};
+use common_plan::contract::{
+    Caveat, CaveatReason, Estimate, ObjectStorageCost, QueryCaveats, QueryContext, QueryError,
+};
 use common_plan::query::QueryResult;
 use common_plan::wire::{WireSchema, decode_result_with_cache, encode_result};
 use std::sync::Arc;
@@ -46,6 +48,42 @@ pub fn frames(part: NodeResponsePart, schema: WireSchema) -> Result<Vec<AnswerFr
             ..AnswerFrame::default()
         }]),
     }
+}
+
+/// Adds the caveats of a node's result to the end of its response.
+pub fn write_caveats(caveats: &QueryCaveats, end: &mut AnswerEnd) {
+    end.thinned = caveats.has_estimate(Estimate::Downsampled);
+    end.sampled = caveats.has_estimate(Estimate::Sampled);
+    end.sampling_signs = caveats.sampling_signs().0;
+    end.reads_sampling_settings = true;
+    end.partial_cause = caveats.recorded_causes();
+    for (trace, stored_spans) in caveats.truncated_traces() {
+        let trace_id = Bytes::copy_from_slice(&trace.0);
+        end.truncated_traces.push(TruncatedTrace { trace_id, stored_spans });
+    }
+    for Caveat { reason, message } in caveats.added() {
+        let reason = reason.name().to_owned();
+        end.caveats.push(ResultCaveat { reason, message });
+    }
+}
+
+fn read_caveats(end: &AnswerEnd, context: &QueryContext) -> Result<(), QueryError> {
+    let caveats = context.caveats();
+    caveats.add_estimate_if(Estimate::Downsampled, end.thinned);
+    caveats.add_estimate_if(Estimate::Sampled, end.sampled);
+    caveats.add_sampling_signs(sampling_signs(end, context));
+    caveats.add_cause(&end.partial_cause);
+    for truncated in &end.truncated_traces {
+        let id = <[u8; 16]>::try_from(&truncated.trace_id[..]);
+        let id = id.map_err(|_| invalid_response("the id of a truncated trace does not have 16 bytes"))?;
+        caveats.add_truncated_trace(TraceId(id), truncated.stored_spans);
+    }
+    for caveat in &end.caveats {
+        // A node of a later release may have further reasons.
+        let reason = CaveatReason::from_name(&caveat.reason).unwrap_or(CaveatReason::OmittedData);
+        caveats.add(reason, &caveat.message);
+    }
+    Ok(())
 }
 
 /// Returns the signs that a node reports, or that its release implies.
@@ -132,18 +170,8 @@ impl ResultAssembler {
     /// [`QueryError::OverBudget`], or [`QueryError::Unavailable`] if the frames are malformed.
     pub fn add(&mut self, frame: AnswerFrame) -> Result<Option<ReceivedResultItem>, QueryError> {
         if let Some(end) = frame.end {
-            self.context.downsampled().set_if(end.thinned);
-            self.context.sampled().set_if(end.sampled);
-            self.context.sampling_signs().add(sampling_signs(&end, &self.context));
+            read_caveats(&end, &self.context)?;
             self.context.rollup_rows().add(end.rollup_rows);
-            self.context.partial().add_cause(&end.partial_cause);
-            for truncated in &end.truncated_traces {
-                let id = <[u8; 16]>::try_from(&truncated.trace_id[..]);
-                let id = id.map_err(|_| invalid_response("the id of a truncated trace does not have 16 bytes"))?;
-                self.context
-                    .partial()
-                    .add_truncated_trace(TraceId(id), truncated.stored_spans);
-            }
             let requests = end.bucket_requests;
             let price = end.bucket_price;
             self.context.cost().add(ObjectStorageCost { requests, price });

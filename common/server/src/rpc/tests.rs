@@ -412,7 +412,7 @@ fn a_node_that_ignores_the_sampling_settings_causes_a_warning() {
         };
         let mut assembler = ResultAssembler::new(context.clone(), Arc::default(), WireSchema::V3);
         assert!(assembler.add(frame).is_ok());
-        context.sampling_signs().get()
+        context.caveats().sampling_signs()
     };
     let old = |sampled| proto::AnswerEnd {
         sampled,

@@ -116,7 +116,7 @@ impl TraceReader<'_> {
     }
 
     async fn operation_rows(self, outline: &TraceOutline) -> Result<Vec<ResultRowBatch>, QueryError> {
-        let is_truncated = self.session.partial().truncation_warning(outline.id).is_some();
+        let is_truncated = self.session.caveats().truncation_warning(outline.id).is_some();
         if is_truncated || outline.spans.len() > MAX_SPANS_WITH_OPERATIONS {
             return Ok(Vec::new());
         }

@@ -50,7 +50,7 @@ impl QuerySession {
             result => Some(result?),
         };
         if !filter.as_ref().is_some_and(DuplicateFilter::is_exact) {
-            self.partial().set_with_cause(TOO_MANY_DUPLICATES);
+            self.caveats().mark_partial_with_cause(TOO_MANY_DUPLICATES);
         }
         let filter = Arc::new(filter.unwrap_or_default());
         *self.duplicate_lookup.lock() = Some(DuplicateLookup {
@@ -82,7 +82,7 @@ impl QuerySession {
     /// Adds inherited models to a filter. The response is marked as partial if there are too many.
     pub fn with_inherited_models(&self, mut filter: DuplicateFilter, models: &InheritedModels) -> DuplicateFilter {
         if !filter.inherit_models(models) {
-            self.partial().set_with_cause(TOO_MANY_INHERITED_MODELS);
+            self.caveats().mark_partial_with_cause(TOO_MANY_INHERITED_MODELS);
         }
         filter
     }

@@ -4,13 +4,13 @@ use super::admission::{AdmissionPermit, QueryAdmission};
 use super::downsampling_client::DownsamplingClient;
 use super::messages::MessageLinkSource;
 use super::{AllowPartial, GigabytePrice, ParamError, QuerySession, ResultKind, parse_allow_partial};
-use crate::http::{ResponseRenderer, UrlParams, track_cost, track_estimated, track_partial};
+use crate::http::{ResponseRenderer, UrlParams, track_caveats, track_cost};
 use common_base::memory::{MemoryBudget, MemoryConsumer, is_memory_exhausted, is_memory_nearly_full};
 use common_base::reload::HotReloaded;
 use common_model::ids::{TenantId, TraceId};
 use common_model::span::sampling::SamplingRules;
 use common_plan::contract::{
-    PartialResultFlag, PlanHints, PlanOptions, QueryContext, QueryError, QueryMemoryPool, QueryWaitReason, SpanSource,
+    PlanHints, PlanOptions, QueryCaveats, QueryContext, QueryError, QueryMemoryPool, QueryWaitReason, SpanSource,
 };
 use common_plan::query::{QueryPlan, QueryResult};
 use common_plan::schedule::QueryThreadPool;
@@ -94,12 +94,11 @@ fn loggable_text(text: &str, params: &UrlParams) -> Result<String, ParamError> {
     }
 }
 
-/// The result of a plan, with its partial-result flag.
+/// The result of a plan, with its caveats.
 #[derive(Clone, Debug)]
 pub struct QueryRunOutput {
     pub result: QueryResult,
-    /// Set if some data could not be read and is omitted.
-    pub partial: PartialResultFlag,
+    pub caveats: QueryCaveats,
 }
 
 impl QueryRunner {
@@ -246,7 +245,7 @@ impl QueryRunner {
         session.mark_completed();
         Ok(QueryRunOutput {
             result,
-            partial: session.partial().clone(),
+            caveats: session.caveats().clone(),
         })
     }
 
@@ -288,10 +287,9 @@ impl QueryRunner {
                 ..PlanOptions::default()
             });
         if request.allow_partial == Some(true) {
-            context.partial().set_requested();
+            context.caveats().set_partial_requested();
         }
-        track_partial(context.partial());
-        track_estimated(&context);
+        track_caveats(context.caveats());
         track_cost(context.cost());
         let max_spans_per_trace = Some(self.max_spans_per_trace).filter(|_| request.allow_partial != Some(false));
         let QueryRequest { caller, text, .. } = request;

@@ -9,7 +9,7 @@ use common_model::ids::{TenantId, TraceId};
 use common_model::span::sampling::SamplingRules;
 use common_model::time::TimeRange;
 use common_plan::contract::{
-    CancelOnDrop, PartialResultFlag, PlanHints, PlanOptions, QueryContext, QueryError, QueryResultStream, SpanSource,
+    CancelOnDrop, PlanHints, PlanOptions, QueryCaveats, QueryContext, QueryError, QueryResultStream, SpanSource,
     TraceSizeLimit, collect,
 };
 use common_plan::query::{QueryPlan, QueryResult, ScanStats};
@@ -113,7 +113,7 @@ impl QuerySession {
     }
 
     /// Like [`Self::truncating`], also if the request has refused partial results, but only for traces that do not fit
-    /// into memory. The caller must report the [truncated traces](PartialResultFlag::truncated_traces).
+    /// into memory. The caller must report the [truncated traces](QueryCaveats::truncated_traces).
     pub fn tolerate_huge_traces(&mut self) {
         self.context = self.context.with_options(PlanOptions {
             trace_limit: Some(TraceSizeLimit {
@@ -163,9 +163,9 @@ impl QuerySession {
         self.context.is_partial()
     }
 
-    /// Returns the flag that records whether the result is partial so far, and why.
-    pub fn partial(&self) -> &PartialResultFlag {
-        self.context.partial()
+    /// Returns the caveats of the results so far.
+    pub fn caveats(&self) -> &QueryCaveats {
+        self.context.caveats()
     }
 
     /// Runs a plan and streams its result parts. Dropping the stream cancels only this plan.

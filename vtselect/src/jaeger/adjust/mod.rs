@@ -20,7 +20,7 @@ pub(crate) use cycles::remove as remove_cycles;
 
 use common_model::span::{Span, Trace};
 use common_model::value::{AttrValue, Attribute};
-use common_plan::contract::PartialResultFlag;
+use common_plan::contract::QueryCaveats;
 use std::time::Duration;
 
 /// Applies all adjustments to the spans of one trace. `max_skew` limits how far timestamps are shifted; zero only adds
@@ -49,9 +49,9 @@ pub(crate) fn add_incomplete_warning(traces: &mut [Trace], warning: &str) {
 }
 
 /// Adds a warning to the top span of each trace that was truncated. The Jaeger UI shows only the warnings of spans.
-pub(crate) fn add_truncation_warnings(traces: &mut [Trace], partial: &PartialResultFlag) {
+pub(crate) fn add_truncation_warnings(traces: &mut [Trace], caveats: &QueryCaveats) {
     for trace in traces {
-        if let Some(warning) = partial.truncation_warning(trace.trace_id) {
+        if let Some(warning) = caveats.truncation_warning(trace.trace_id) {
             add_incomplete_warning(std::slice::from_mut(trace), &warning);
         }
     }

@@ -26,7 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Response, Status};
-use vtselect_runner::http::{ResponseRenderer, resource_groups, with_estimated_header};
+use vtselect_runner::http::{ResponseRenderer, resource_groups, with_caveat_headers};
 use vtselect_runner::span_size::spans_bytes;
 
 /// A stream of gRPC response messages.
@@ -154,13 +154,13 @@ pub(super) async fn fetch_traces(
         return Err(JaegerApiError::unexpected().into());
     };
     if found.is_empty() {
-        output.partial.check_not_found().map_err(JaegerApiError::from)?;
+        output.caveats.check_not_found().map_err(JaegerApiError::from)?;
     }
     let mut traces: Vec<Trace> = found.into_iter().map(|found| found.trace).collect();
-    if let Some(warning) = output.partial.warning() {
+    if let Some(warning) = output.caveats.partial_warning() {
         adjust::add_incomplete_warning(&mut traces, &warning);
     }
-    adjust::add_truncation_warnings(&mut traces, &output.partial);
+    adjust::add_truncation_warnings(&mut traces, &output.caveats);
     Ok(GrpcTraces {
         traces,
         max_clock_skew: (!raw).then_some(api.max_clock_skew),
@@ -305,7 +305,7 @@ pub(super) async fn fetch_dependencies(
     if start.is_none() || end.is_none() {
         return Err(Status::invalid_argument("start_time and end_time are required"));
     }
-    let (found, headers) = with_estimated_header(find_dependencies(api, call, time_range(start, end)?)).await;
+    let (found, headers) = with_caveat_headers(find_dependencies(api, call, time_range(start, end)?)).await;
     let (edges, _) = found?;
     let dependency = |((parent, child), call_count)| Dependency {
         parent,
@@ -331,7 +331,7 @@ pub(super) async fn fetch_summaries(
     match output.result {
         QueryResult::Summaries { found, .. } if !found.is_empty() => Ok(found),
         _ => {
-            output.partial.check_not_found().map_err(JaegerApiError::from)?;
+            output.caveats.check_not_found().map_err(JaegerApiError::from)?;
             Ok(Vec::new())
         }
     }

@@ -34,7 +34,7 @@ pub(crate) async fn find_services(
         QueryResult::Services(names) => names.iter().map(|name| display_name(&**name).into_owned()).collect(),
         _ => BTreeSet::new(),
     };
-    Ok((names, output.partial.is_set()))
+    Ok((names, output.caveats.is_partial()))
 }
 
 /// `GET /api/services/{service}/operations`: returns the operation names of all span kinds, or `null` if there are
@@ -121,7 +121,7 @@ pub(crate) async fn find_operations(
             kind,
         };
         let output = call.run_query(api, QueryPlan::catalog(call.tenant()?, query)).await?;
-        partial |= output.partial.is_set();
+        partial |= output.caveats.is_partial();
         if let QueryResult::Operations(found) = output.result {
             operations.extend(found);
         }

@@ -75,7 +75,7 @@ pub(crate) async fn find_dependencies(
         QueryResult::Groups { groups, .. } => service_edges(groups),
         _ => DependencyCallCounts::new(),
     };
-    Ok((edges, output.partial.is_set()))
+    Ok((edges, output.caveats.is_partial()))
 }
 
 fn service_edges(groups: &AggregateGroups) -> DependencyCallCounts {

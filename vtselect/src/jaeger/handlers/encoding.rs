@@ -5,7 +5,7 @@ use crate::jaeger::render::JaegerTraceWriter;
 use crate::jaeger::{JaegerApi, adjust};
 use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin};
 use common_model::span::Trace;
-use common_plan::contract::{PartialResultFlag, QueryError};
+use common_plan::contract::{QueryCaveats, QueryError};
 use common_plan::query::span_bytes;
 use common_plan::schedule::maybe_yield;
 use std::sync::Arc;
@@ -95,7 +95,7 @@ pub(super) async fn encode_traces(
         traces,
         options,
         frame: frame.clone(),
-        partial: session.partial().clone(),
+        caveats: session.caveats().clone(),
         is_first,
         is_last,
     };
@@ -142,7 +142,7 @@ struct TraceBatch {
     traces: Vec<Trace>,
     options: TraceEncodingOptions,
     frame: Arc<TraceListFrame>,
-    partial: PartialResultFlag,
+    caveats: QueryCaveats,
     is_first: bool,
     is_last: bool,
 }
@@ -175,7 +175,7 @@ impl TraceBatch {
             }
             match options.encoding {
                 TraceJsonFormat::Jaeger => {
-                    let truncation = self.partial.truncation_warning(trace.trace_id);
+                    let truncation = self.caveats.truncation_warning(trace.trace_id);
                     let warning = frame.trace_warning.as_ref().or(truncation.as_ref());
                     jaeger.write(out, trace.trace_id, &trace.spans, warning.map(String::as_str))
                 }

@@ -13,7 +13,7 @@ use axum::response::Response;
 use common_model::ids::TraceId;
 use common_model::span::Trace;
 use common_model::time::UnixNanos;
-use common_plan::contract::PartialResultFlag;
+use common_plan::contract::QueryCaveats;
 use common_plan::query::{QueryPlan, QueryResult};
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ pub(crate) async fn trace(
     let options = TraceEncodingOptions::new(&api, params::boolean(&call.params, "raw")?);
     let found = fetch_traces(&api, &call, QueryPlan::traces_by_id(call.tenant()?, vec![id]), options).await?;
     if found.traces.is_empty() {
-        found.partial.check_not_found()?;
+        found.caveats.check_not_found()?;
         return Err(match api.runner.explain_missing_trace(id).await {
             Some(reason) => JaegerApiError::not_found(format!("trace not found: {reason}")),
             None => JaegerApiError::trace_not_found_with_hint(id),
@@ -65,7 +65,7 @@ pub(crate) async fn trace(
 /// The traces of a query result, in result order.
 pub(crate) struct FoundTraces {
     pub traces: Vec<Trace>,
-    pub partial: PartialResultFlag,
+    pub caveats: QueryCaveats,
     options: TraceEncodingOptions,
     session: QuerySession,
 }
@@ -76,7 +76,7 @@ impl FoundTraces {
         self.session.mark_completed();
         Ok(mark_partial(
             body.into_response(JSON_CONTENT_TYPE),
-            self.partial.is_set(),
+            self.caveats.is_partial(),
         ))
     }
 }
@@ -96,18 +96,18 @@ pub(crate) async fn fetch_traces(
     };
     let traces = found.into_iter().map(|found| found.trace);
     let mut traces: Vec<Trace> = traces.filter(|trace| !trace.spans.is_empty()).collect();
-    let partial = session.partial().clone();
-    if let Some(warning) = partial.warning().filter(|_| options.needs_warning_in_spans()) {
+    let caveats = session.caveats().clone();
+    if let Some(warning) = caveats.partial_warning().filter(|_| options.needs_warning_in_spans()) {
         adjust::add_incomplete_warning(&mut traces, &warning);
     }
-    adjust::add_truncation_warnings(&mut traces, &partial);
+    adjust::add_truncation_warnings(&mut traces, &caveats);
     // The caller may then respond with "not found", which is no failure of the query.
     if traces.is_empty() {
         session.mark_completed();
     }
     Ok(FoundTraces {
         traces,
-        partial,
+        caveats,
         options,
         session,
     })
@@ -115,9 +115,9 @@ pub(crate) async fn fetch_traces(
 
 async fn respond(found: FoundTraces, missing: Vec<MissingTrace>, pretty: bool) -> Result<Response, JaegerApiError> {
     if found.traces.is_empty() {
-        found.partial.check_empty_result()?;
+        found.caveats.check_empty_result()?;
     }
-    let warning = found.partial.warning();
+    let warning = found.caveats.partial_warning();
     let mut end = Vec::new();
     write_envelope_end(&mut end, 0, &missing, warning.as_deref());
     let frame = TraceListFrame {

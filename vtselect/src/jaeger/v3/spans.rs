@@ -39,7 +39,7 @@ async fn search_spans(api: &JaegerApi, call: &JaegerApiCall) -> Result<Response,
         .await?;
     let partial = session.is_partial();
     if collector.spans.is_empty() {
-        session.partial().check_not_found()?;
+        session.caveats().check_not_found()?;
     }
     let pretty = call.pretty();
     let body = session

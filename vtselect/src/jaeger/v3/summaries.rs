@@ -87,14 +87,14 @@ pub(super) async fn summaries(
         _ => &[],
     };
     if found.is_empty() {
-        output.partial.check_not_found().map_err(JaegerApiError::from)?;
+        output.caveats.check_not_found().map_err(JaegerApiError::from)?;
     }
     let last = found.get(limit.saturating_sub(1)).filter(|_| found.len() > limit);
     let response = TraceSummariesResponse {
         summaries: found.iter().take(limit).map(TraceSummaryJson::from_summary).collect(),
         next_page_token: last.map(|last| PageCursor::for_trace(last.rank, last.trace_id).to_string()),
     };
-    success(&api, &call, &response, output.partial.is_set())
+    success(&api, &call, &response, output.caveats.is_partial())
 }
 
 /// Excludes the traces of earlier pages. Lowering the end of the time range is not enough, because their older spans

@@ -3,7 +3,7 @@
 use axum::http::HeaderValue;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
-use common_plan::contract::CancelOnDrop;
+use common_plan::contract::{CancelOnDrop, CaveatReason};
 use std::time::Instant;
 use tokio::runtime::Handle;
 
@@ -41,7 +41,7 @@ impl LogsqlApi {
             session.extrapolate();
         }
         if let Some(warning) = request.args.switch_warning() {
-            session.partial().set_data_warning(&warning);
+            session.caveats().add(CaveatReason::NoEffect, &warning);
         }
         let guard = session.cancel_guard();
         let context = LogsqlRequestContext {

@@ -7,7 +7,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use common_model::span::Span;
-use common_plan::contract::{CancelOnDrop, QueryContext, QueryError};
+use common_plan::contract::{CancelOnDrop, CaveatReason, QueryContext, QueryError};
 use futures::{StreamExt as _, stream};
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -73,7 +73,7 @@ async fn respond(api: Arc<LogsqlApi>, request: Request) -> Result<Response, Logs
     let (AdmittedQuery { engine, query, guard }, _session) = api.admit(&request, None).await?;
     let limits = engine.limits().clone();
     if let Some(warning) = request.args.format_warning().filter(|_| csv.is_none()) {
-        limits.partial().set_data_warning(&warning);
+        limits.caveats().add(CaveatReason::NoEffect, &warning);
     }
     let (sender, mut chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
     api.runner.pool().spawn(request.args.tenant, &limits, move || {
@@ -90,7 +90,7 @@ async fn respond(api: Arc<LogsqlApi>, request: Request) -> Result<Response, Logs
         Some(ResponseChunk::Failed(error)) => Err(error),
         Some(ResponseChunk::Last(bytes)) => {
             if count_lines(&bytes) <= header_lines {
-                limits.partial().check_empty_result()?;
+                limits.caveats().check_empty_result()?;
             }
             Ok(([(CONTENT_TYPE, content_type)], bytes).into_response())
         }
@@ -247,7 +247,9 @@ fn body_stream(
                         let error = match last {
                             ResponseChunk::Failed(error) => error,
                             _ => {
-                                let cause = unmarked_query.as_ref().and_then(|query| query.partial().cause());
+                                let cause = unmarked_query
+                                    .as_ref()
+                                    .and_then(|query| query.caveats().partial_cause());
                                 let error = format!("{}: {BECAME_PARTIAL_MESSAGE}", cause.unwrap_or_default());
                                 tracing::error!(error, "query failed");
                                 LogsqlApiError::from(QueryError::Unavailable(error))

@@ -191,7 +191,7 @@ impl TraceListParams {
             _ => &[],
         };
         if found.is_empty() {
-            engine.limits().partial().check_empty_result()?;
+            engine.limits().caveats().check_empty_result()?;
         }
         let (page, next) = self.before.page(found, self.limit, search_limit);
         let columns = self.requested_columns(page, engine);

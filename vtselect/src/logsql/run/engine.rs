@@ -2,7 +2,7 @@
 
 use common_model::ids::TenantId;
 use common_model::span::Span;
-use common_plan::contract::{PlanHints, QueryContext};
+use common_plan::contract::{Estimate, PlanHints, QueryContext};
 use common_plan::query::derived::DerivedField;
 use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, ResultRowBatch, ScanStats};
 use common_plan::schedule::while_blocked;
@@ -285,9 +285,10 @@ impl PipelineInput<'_> {
         let mut push = |rows: RowBlock| {
             // With extrapolation, a weight has two possible causes, and `RowLayout::weights` flags the right one.
             let query = &self.context.query;
-            query
-                .downsampled()
-                .set_if(!query.extrapolates() && rows.has_weight_above_one());
+            query.caveats().add_estimate_if(
+                Estimate::Downsampled,
+                !query.extrapolates() && rows.has_weight_above_one(),
+            );
             pipeline.push(rows, out)
         };
         match &self.planned.source {

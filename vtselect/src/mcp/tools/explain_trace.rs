@@ -66,7 +66,7 @@ pub(super) fn trace_id_argument(call: &McpToolCall) -> Result<TraceId, ToolError
 }
 
 pub(super) fn trace_not_found(call: &McpToolCall, id: TraceId) -> ToolError {
-    if let Err(error) = call.session.partial().check_not_found() {
+    if let Err(error) = call.session.caveats().check_not_found() {
         return error.into();
     }
     let downsampling_note = call.block_on(call.session.explain_missing_trace(id));
@@ -87,7 +87,7 @@ fn run(call: &McpToolCall) -> ToolResult {
     let trace = call.block_on(call.trace_reader().detailed_trace(id))?;
     let trace = trace.ok_or_else(|| trace_not_found(call, id))?;
     let (analysis, baseline_end) = compare_with_baseline(call, trace, since)?;
-    call.session.partial().set_if_truncated();
+    call.session.caveats().mark_partial_if_truncated();
     let trace = &*analysis.trace;
     let critical_path = group_by_operation(trace, |span| Some(trace.path.time[span]).filter(|time| *time > 0))?;
     let mut headlines: Vec<(usize, String)> = analysis

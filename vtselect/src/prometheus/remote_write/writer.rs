@@ -390,7 +390,7 @@ impl RemoteWriteProducer {
                 self.logged_sampling_signs.add(signs);
                 tracing::warn!(rule = %rule.name, "remote write: {warning}");
             }
-            for (trace, spans) in session.query_session().partial().truncated_traces() {
+            for (trace, spans) in session.query_session().caveats().truncated_traces() {
                 tracing::warn!(
                     rule = %rule.name,
                     %trace,

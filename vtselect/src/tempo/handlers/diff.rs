@@ -8,7 +8,7 @@ use crate::tempo::trace::{TraceDiffWarning, diff_traces, summarize_diff};
 use axum::extract::State;
 use axum::response::Response;
 use common_model::span::Trace;
-use common_plan::contract::PartialResultFlag;
+use common_plan::contract::QueryCaveats;
 use common_plan::schedule::reserve_memory;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -54,8 +54,8 @@ pub(in crate::tempo) async fn diff(
         serde_json::from_str(&body).map_err(|error| TempoApiError::bad_request(format!("body: {error}")))?;
     let (base, partial) = fetch_target(&api, &call, "base", &request.base).await?;
     let (other, other_partial) = fetch_target(&api, &call, "compare", &request.compare).await?;
-    partial.include(&other_partial);
-    let partial_cause = partial.cause();
+    caveats.include(&other_caveats);
+    let partial_cause = caveats.partial_cause();
     let format = request.format;
     let response = encode_response_on_pool(&api, &call, TraceResponseFormat::Json, move |out| {
         reserve_memory(
@@ -64,7 +64,10 @@ pub(in crate::tempo) async fn diff(
         )?;
         out.json(&diff_json(&base, &other, format, partial_cause))
     });
-    Ok(vtselect_runner::http::mark_partial(response.await?, partial.is_set()))
+    Ok(vtselect_runner::http::mark_partial(
+        response.await?,
+        caveats.is_partial(),
+    ))
 }
 
 async fn fetch_target(
@@ -72,14 +75,14 @@ async fn fetch_target(
     call: &TempoCall,
     name: &str,
     target: &TraceDiffTarget,
-) -> Result<(Trace, PartialResultFlag), TempoApiError> {
-    let (trace, partial) = fetch_trace(api, call, &target.trace_id).await?;
+) -> Result<(Trace, QueryCaveats), TempoApiError> {
+    let (trace, caveats) = fetch_trace(api, call, &target.trace_id).await?;
     if trace.is_none() {
-        partial.check_not_found()?;
+        caveats.check_not_found()?;
     }
     let trace =
         trace.ok_or_else(|| TempoApiError::not_found(format!("{name}: trace {} not found", target.trace_id)))?;
-    Ok((trace, partial))
+    Ok((trace, caveats))
 }
 
 /// Spans share their names and services, but a patch and its JSON value each have a copy per span.

@@ -113,7 +113,7 @@ async fn fetch_attribute_keys(
         let output = call
             .run_plan(api, QueryPlan::catalog(call.tenant, CatalogQuery::AttributeNames))
             .await?;
-        progress.partial |= output.partial.is_set();
+        progress.partial |= output.caveats.is_partial();
         if let QueryResult::AttributeNames(names) = output.result {
             keys.extend(
                 names
@@ -128,7 +128,7 @@ async fn fetch_attribute_keys(
         ..PlanHints::default()
     };
     let output = call.run_plan_with_hints(api, plan, hints).await?;
-    progress.partial |= output.partial.is_set();
+    progress.partial |= output.caveats.is_partial();
     if let QueryResult::Columns { spans, stats } = output.result {
         progress.stats = stats;
         keys.extend(spans.into_keys().filter_map(scoped_key));

@@ -187,7 +187,7 @@ async fn fetch_tag_values(
             .and(SpanFilter::Test(column, Predicate::Exists));
         let plan = call.recent_plan(filter, QueryShape::Aggregate(query))?;
         let output = call.run_plan_with_hints(api, plan, hints).await?;
-        progress.partial |= output.partial.is_set();
+        progress.partial |= output.caveats.is_partial();
         if let QueryResult::Groups { groups, stats } = output.result {
             progress.stats.add(&stats);
             add_value_counts(&groups, &mut counts);

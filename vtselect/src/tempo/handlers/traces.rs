@@ -13,7 +13,7 @@ use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf};
 use common_model::otlp::write::MessageWriter;
 use common_model::span::{Resource, SERVICE_NAME, Span, Trace};
 use common_model::value::Attribute;
-use common_plan::contract::{PartialResultFlag, QueryError};
+use common_plan::contract::{QueryCaveats, QueryError};
 use common_plan::query::{QueryPlan, QueryResult};
 use prost::Message as _;
 use std::sync::Arc;
@@ -27,9 +27,9 @@ pub(in crate::tempo) async fn trace(
     Path(id): Path<String>,
     call: TempoCall,
 ) -> Result<Response, TempoApiError> {
-    let (trace, partial) = fetch_trace(&api, &call, &id).await?;
+    let (trace, caveats) = fetch_trace(&api, &call, &id).await?;
     let Some(trace) = trace else {
-        partial.check_not_found()?;
+        caveats.check_not_found()?;
         return Ok(not_found_response(&api, &id).await);
     };
     let format = if call.wants_protobuf {
@@ -47,7 +47,7 @@ pub(in crate::tempo) async fn trace(
             out.append(b"}")
         }
     });
-    Ok(mark_partial(response.await?, partial.is_set()))
+    Ok(mark_partial(response.await?, caveats.is_partial()))
 }
 
 /// Returns a 404. As in Tempo it has no body, unless the reason is known. Grafana shows the body to the user.
@@ -69,14 +69,14 @@ pub(in crate::tempo) async fn trace_v2(
     call: TempoCall,
 ) -> Result<Response, TempoApiError> {
     let subset = parse_subset(&call)?;
-    let (trace, partial) = fetch_trace(&api, &call, &id).await?;
+    let (trace, caveats) = fetch_trace(&api, &call, &id).await?;
     if trace.is_none() {
-        partial.check_empty_result()?;
+        caveats.check_empty_result()?;
     }
     let filtered = subset
         .as_ref()
         .map(|_| "only spans that match the query are returned".to_owned());
-    let partial_reason = partial.cause().or(filtered);
+    let partial_reason = caveats.partial_cause().or(filtered);
     let format = match (call.wants_protobuf, call.wants_llm_json) {
         (true, _) => TraceResponseFormat::Protobuf,
         (false, true) => TraceResponseFormat::LlmJson,
@@ -94,7 +94,7 @@ pub(in crate::tempo) async fn trace_v2(
             TraceResponseFormat::LlmJson => write_llm_response(out, &trace.spans, partial_reason),
         }
     });
-    Ok(mark_partial(response.await?, partial.is_set()))
+    Ok(mark_partial(response.await?, caveats.is_partial()))
 }
 
 /// Parses the parameters that select a subset of the trace. Returns `None` if the whole trace is requested.
@@ -192,7 +192,7 @@ pub(super) async fn fetch_trace(
     api: &TempoApi,
     call: &TempoCall,
     id: &str,
-) -> Result<(Option<Trace>, PartialResultFlag), TempoApiError> {
+) -> Result<(Option<Trace>, QueryCaveats), TempoApiError> {
     let id: TraceId = id
         .trim()
         .parse()
@@ -203,8 +203,8 @@ pub(super) async fn fetch_trace(
     let QueryResult::Traces { found, .. } = output.result else {
         return Err(TempoApiError::unexpected());
     };
-    output.partial.set_if_truncated();
-    Ok((found.into_iter().next().map(|found| found.trace), output.partial))
+    output.caveats.mark_partial_if_truncated();
+    Ok((found.into_iter().next().map(|found| found.trace), output.caveats))
 }
 
 #[derive(Clone, Copy, PartialEq, Debug)]

@@ -18,7 +18,7 @@ use crate::tempo::request::TempoCall;
 use crate::tempo::response::TempoQueryProgress;
 use crate::tempo::session::TempoSession;
 use common_model::ids::TenantId;
-use common_plan::contract::{QueryContext, QueryError};
+use common_plan::contract::{CaveatReason, Estimate, QueryContext, QueryError};
 use common_plan::query::ScanStats;
 use common_plan::schedule::maybe_yield;
 use vtselect_runner::http::ESTIMATED_WARNING;
@@ -63,7 +63,7 @@ pub(super) async fn begin_metrics_query(
     let request = TempoMetricsRequest::new(call, kind)?;
     let session = call.begin_metrics_session(api).await?;
     if let Some(warning) = &request.hint_warning {
-        session.context().partial().set_data_warning(warning);
+        session.context().caveats().add(CaveatReason::NoEffect, warning);
     }
     let query = TraceQlQuery {
         body: TraceQlBody::Metrics(request.metrics.clone()),
@@ -146,17 +146,21 @@ impl MetricsQueryResult {
     }
 
     fn status(&self) -> (PartialStatus, String) {
-        let warning = self.context.partial().warning().filter(|_| self.partial);
+        let warning = self.context.caveats().partial_warning().filter(|_| self.partial);
         let truncation = self
             .is_truncated
             .then_some("the result is truncated: raise maxSeries to get more series");
         let missing = warning.as_deref().or(truncation);
         // An estimated result is still complete. `PARTIAL` would tell clients that data is missing.
         let status = missing.map_or(PartialStatus::Complete, |_| PartialStatus::Partial);
-        let estimated = self.context.downsampled().is_set().then_some(ESTIMATED_WARNING);
-        let sampling = self.context.sampling_signs().get().warning();
+        let estimated = self
+            .context
+            .caveats()
+            .has_estimate(Estimate::Downsampled)
+            .then_some(ESTIMATED_WARNING);
+        let sampling = self.context.caveats().sampling_signs().warning();
         let messages = missing.into_iter().chain(estimated).chain(sampling.as_deref());
-        let messages = messages.chain(self.context.partial().data_warning());
+        let messages = messages.chain(self.context.caveats().data_warning());
         (status, Vec::from_iter(messages).join("; "))
     }
 

@@ -124,7 +124,9 @@ pub(super) fn mark_partial_or_fail(context: &QueryContext) -> Result<(), QueryEr
             "some of the stored spans are damaged and cannot be read, and partial responses are not allowed".into(),
         ));
     }
-    context.partial().set_with_cause("some of the stored spans are damaged");
+    context
+        .caveats()
+        .mark_partial_with_cause("some of the stored spans are damaged");
     Ok(())
 }
 

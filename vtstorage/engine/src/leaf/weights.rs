@@ -10,7 +10,7 @@ use super::query::LeafQuery;
 use super::scan;
 use common_model::span::sampling::SamplingSigns;
 use common_model::span::weight;
-use common_plan::contract::{QueryContext, QueryError};
+use common_plan::contract::{Estimate, QueryContext, QueryError};
 use common_plan::query::Column;
 use common_plan::query::QueryShape;
 use serde::{Deserialize, Serialize};
@@ -51,9 +51,11 @@ impl RowWeight {
 
     /// Flags the result of a query that has counted a row of this weight as an estimate.
     pub(super) fn flag(self, context: &QueryContext) {
-        context.downsampled().set_if(self.downsampling > 1);
-        context.sampled().set_if(self.sampling > 1);
-        context.sampling_signs().add(self.signs);
+        context
+            .caveats()
+            .add_estimate_if(Estimate::Downsampled, self.downsampling > 1);
+        context.caveats().add_estimate_if(Estimate::Sampled, self.sampling > 1);
+        context.caveats().add_sampling_signs(self.signs);
     }
 
     /// Adds the [sign for the row's position](SamplingSigns::with_position).
@@ -154,10 +156,10 @@ fn flag_positions(
     rows: &RowSet,
     weighted: &[(u32, RowWeight)],
 ) -> Result<(), StorageError> {
-    let signs = query.context.sampling_signs();
+    let caveats = query.context.caveats();
     let sampled = || weighted.iter().filter(|(_, weight)| weight.sampling > 1);
     // Usually the first source settles the warning, and the roots of the others are not read.
-    let known = signs.get();
+    let known = caveats.sampling_signs();
     let is_settled = !known.has_weights_only_on_roots()
         && (known.contains(SamplingSigns::UNWEIGHTED_CHILD) || sampled().count() == rows.count() as usize);
     if is_settled || !query.context.extrapolates() {
@@ -167,11 +169,11 @@ fn flag_positions(
     let mut unweighted_children = rows.count().saturating_sub(roots.count());
     for (row, weight) in sampled() {
         let is_root = roots.contains(*row);
-        signs.add(weight.signs.with_position(is_root));
+        caveats.add_sampling_signs(weight.signs.with_position(is_root));
         unweighted_children = unweighted_children.saturating_sub(u32::from(!is_root));
     }
     if unweighted_children > 0 {
-        signs.add(SamplingSigns::UNWEIGHTED_CHILD);
+        caveats.add_sampling_signs(SamplingSigns::UNWEIGHTED_CHILD);
     }
     Ok(())
 }
@@ -208,7 +210,10 @@ pub(super) fn flag_downsampled_range(query: &LeafQuery) {
         shape => may_be_counted(shape),
     };
     let is_estimate = counts_spans && query.view.has_downsampled_days(query.plan.range);
-    query.context.downsampled().set_if(is_estimate);
+    query
+        .context
+        .caveats()
+        .add_estimate_if(Estimate::Downsampled, is_estimate);
 }
 
 /// False if the query counts each of its tenant's rows in `source` once. The caller may then count them without reading

@@ -236,7 +236,7 @@ impl TieringService {
             && self.awaits_listing()
             && plan.range.start.day() < self.engine.now().latest.day()
         {
-            query.context.partial().set_with_cause(UNLISTED_WARNING);
+            query.context.caveats().mark_partial_with_cause(UNLISTED_WARNING);
             return Ok(true);
         }
         if tiering.predecessors.is_empty() {
@@ -248,7 +248,7 @@ impl TieringService {
             .filter(|day| !tiering.days.contains_key(day) && plan.range.overlaps(day.start(), day.end()));
         if query.context.is_partial_allowed() {
             let Some(day) = unadopted.next() else { return Ok(false) };
-            query.context.partial().set_with_cause(&unadopted_cause(day));
+            query.context.caveats().mark_partial_with_cause(&unadopted_cause(day));
             return Ok(true);
         }
         // Otherwise, another node may have the partition on its disk.
@@ -335,7 +335,7 @@ impl TieringService {
     ) -> Result<NodeResponseStream, QueryError> {
         let total_runs = runs.len();
         if !self.should_try_cold_read(&query.plan.shape, tiering).await {
-            query.context.partial().set_with_cause(&self.outage_cause());
+            query.context.caveats().mark_partial_with_cause(&self.outage_cause());
             runs.clear();
         } else if matches!(query.plan.shape, QueryShape::Rows(_)) {
             // Many rows may be sent before a failure, and they cannot be retracted.
@@ -358,7 +358,7 @@ impl TieringService {
                 return Err(concurrent_move_error());
             }
             tracing::warn!(why = %reason, "a query result leaves out data in the bucket");
-            query.context.partial().set_with_cause(&reason);
+            query.context.caveats().mark_partial_with_cause(&reason);
             let attempted_runs = runs.len();
             self.skip_unreadable_runs(query, &mut runs);
             if runs.len() == attempted_runs {
@@ -372,7 +372,7 @@ impl TieringService {
         runs.retain(|run| {
             let error = self.bucket.as_ref().and_then(|bucket| bucket.read_error(run));
             if let Some(error) = &error {
-                query.context.partial().set_with_cause(&error.public_message());
+                query.context.caveats().mark_partial_with_cause(&error.public_message());
             }
             error.is_none()
         });

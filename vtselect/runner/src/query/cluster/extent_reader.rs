@@ -396,11 +396,11 @@ impl ExtentReader {
                 pending.error.as_ref(),
             ));
         }
-        let is_explained = !context.partial().recorded_causes().is_empty();
+        let is_explained = !context.caveats().recorded_causes().is_empty();
         let cause = partial_cause(state, &pending.extent, problem, read_error, is_explained);
         // Set the flag before any data from these nodes is forwarded, because streaming APIs report it in the response
         // headers.
-        context.partial().set_with_cause(&cause);
+        context.caveats().mark_partial_with_cause(&cause);
         let non_stale_reads = self.plan_non_stale_reads(state, &pending);
         let stale_reads = self.plan_node_reads(state, &non_stale_reads.missing, |id| self.can_query(&pending, id));
         for (id, extent) in non_stale_reads.nodes.into_iter().chain(stale_reads.nodes) {

@@ -12,7 +12,7 @@ use super::usage;
 use super::whole_traces;
 use async_trait::async_trait;
 use common_cluster::{ClusterView, DEFAULT_SLOW_NODE_THRESHOLD_MILLIS, Extent};
-use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
+use common_plan::contract::{CaveatReason, QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape};
 use futures::stream;
 use std::sync::Arc;
@@ -74,7 +74,8 @@ impl SpanSource for ClusterSource {
         context.check()?;
         plan.check()?;
         if self.view.omits_other_clusters() {
-            context.partial().set_data_warning(
+            context.caveats().add(
+                CaveatReason::OmittedData,
                 "the addresses in --storageNode belong to several clusters, and this result is from only one",
             );
         }

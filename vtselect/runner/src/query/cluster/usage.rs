@@ -60,7 +60,7 @@ async fn query_member(
         NodeReadOutcome::QueryFailed(error) | NodeReadOutcome::Overloaded(error) => return Err(error),
         NodeReadOutcome::NodeFailed(_) if context.is_partial_allowed() => {
             let cause = format!("no response from storage node {}", member.addr);
-            context.partial().set_with_cause(&cause);
+            context.caveats().mark_partial_with_cause(&cause);
         }
         NodeReadOutcome::NodeFailed(error) => {
             let reason = format!("cannot get the usage of storage node {}: {error}", member.addr);

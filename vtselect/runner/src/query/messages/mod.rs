@@ -12,7 +12,7 @@ mod tests;
 use async_trait::async_trait;
 use common_model::span::Span;
 use common_model::time::TimeRange;
-use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource, collect};
+use common_plan::contract::{Estimate, QueryContext, QueryError, QueryResultStream, SpanSource, collect};
 use common_plan::query::graph::{CallFunction, CallGroup, ConnectionType, ServiceGraphQuery, message_link_filter};
 use common_plan::query::states::State;
 use common_plan::query::{
@@ -88,7 +88,7 @@ impl MessageLinkResolver {
             let max_sampled = if has_time_steps { u64::MAX } else { LINKS_PER_ESTIMATE };
             let sample = LinkSample::new(self.links_by_service().await?, max_links, max_sampled);
             if !sample.includes_all() {
-                self.context.mark_estimated();
+                self.context.caveats().add_estimate_if(Estimate::SampledLinks, true);
             }
             self.add_messages(&graph_query, sample, &mut groups).await?;
         }

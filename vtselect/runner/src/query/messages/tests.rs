@@ -7,7 +7,7 @@ use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
 use common_model::otlp::encode::protobuf;
 use common_model::span::{Resource, SERVICE_NAME, SpanKind, SpanLink};
 use common_model::value::Attribute;
-use common_plan::contract::{BatchWrite, SpanSink as _};
+use common_plan::contract::{BatchWrite, Estimate, SpanSink as _};
 use common_plan::query::graph::ServiceEdge;
 use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_128;
@@ -64,11 +64,17 @@ async fn call_counts(max_links: u64, context: QueryContext) -> Result<Vec<u64>, 
 async fn links_are_followed_up_to_the_limit_and_estimated_beyond_it() {
     let context = QueryContext::unlimited();
     assert_eq!(call_counts(20_003, context.clone()).await.unwrap(), [20_000, 3]);
-    assert_eq!((context.memory_used(), context.is_estimated()), (0, false));
+    assert_eq!(
+        (
+            context.memory_used(),
+            context.caveats().has_estimate(Estimate::SampledLinks)
+        ),
+        (0, false)
+    );
     for (max_links, memory_bytes) in [(1_000, usize::MAX), (20_003, 1 << 20)] {
         let context = QueryContext::new(Duration::from_secs(600), memory_bytes);
         assert_eq!(call_counts(max_links, context.clone()).await.unwrap(), [20_000, 3]);
-        assert!(context.is_estimated());
+        assert!(context.caveats().has_estimate(Estimate::SampledLinks));
     }
 }
 

@@ -174,7 +174,7 @@ impl<T, L: Fn(&CompiledTraceQuery, TraceId, &TraceSpans<'_>) -> Result<Option<T>
         if !is_exact && let Some(id) = self.traces.ids.get(trace as usize) {
             query
                 .context
-                .partial()
+                .caveats()
                 .add_truncated_trace(*id, rows.span_count() as u64);
         }
         let pieces = TracePieces::plan(query, rows, budget)?;

@@ -212,7 +212,7 @@ impl PreparedSummaries {
         let mut found = Vec::new();
         for (id, (summary, is_complete)) in summaries.lock().drain() {
             if !is_complete {
-                query.context.partial().add_truncated_trace(id, summary.span_count());
+                query.context.caveats().add_truncated_trace(id, summary.span_count());
             }
             found.extend(summary.finish());
         }

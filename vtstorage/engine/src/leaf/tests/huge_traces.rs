@@ -108,7 +108,7 @@ fn run_limited(plan: &QueryPlan, view: &StoreView) -> (QueryResult, Vec<(TraceId
     let context = context(MEMORY_LIMIT, usize::MAX);
     let result = run_plan(plan, view, context.clone()).unwrap();
     assert!(!context.is_partial());
-    (result, Vec::from_iter(context.partial().truncated_traces()))
+    (result, Vec::from_iter(context.caveats().truncated_traces()))
 }
 
 fn reference(plan: &QueryPlan, spans: &[Span]) -> QueryResult {
@@ -152,7 +152,7 @@ fn a_large_trace_is_whole_up_to_the_span_limit_and_always_for_an_erasure() {
     let view = view(&spans(), LAYOUTS[0]);
     let fetch = |context: QueryContext| {
         let result = run_plan(&everything(QueryShape::TracesById(vec![HUGE])), &view, context.clone()).unwrap();
-        let is_truncated = context.partial().truncation_warning(HUGE).is_some();
+        let is_truncated = context.caveats().truncation_warning(HUGE).is_some();
         (trace(&result, HUGE).spans.len(), is_truncated)
     };
     // The same memory per span as 100,000 spans in 44 MiB.

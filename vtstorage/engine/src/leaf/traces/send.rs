@@ -155,7 +155,7 @@ impl TraceSender<'_> {
             context.reserve(bytes, "reading traces")?;
             if spans.len() < large.rows.span_count() {
                 let stored_spans = large.rows.span_count() as u64;
-                context.partial().add_truncated_trace(large.id, stored_spans);
+                context.caveats().add_truncated_trace(large.id, stored_spans);
             }
             let trace = (!spans.is_empty()).then(|| Trace::new(large.id, spans));
             let found = trace.map(|trace| RankedTrace { rank: *rank, trace });

@@ -6,7 +6,7 @@ use common_model::span::sampling::{SamplingRules, SamplingSettings};
 use common_model::span::{InstrumentationScope, Resource, Span, SpanKind};
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::{AttrValue, Attribute};
-use common_plan::contract::{PlanOptions, QueryContext, QueryError};
+use common_plan::contract::{Estimate, PlanOptions, QueryContext, QueryError};
 use common_plan::query::graph::{CallFunction, CallSide, ServiceGraphQuery};
 use common_plan::query::states::State;
 use common_plan::query::traces::{SpanFunction, SpanGroupsQuery};
@@ -64,7 +64,10 @@ fn counts(spans: &[Span], spread: SpanLayout, by: &[SpanField]) -> (BTreeMap<Vec
             count.get(),
         )
     };
-    ((0..groups.len()).map(count).collect(), context.downsampled().is_set())
+    (
+        (0..groups.len()).map(count).collect(),
+        context.caveats().has_estimate(Estimate::Downsampled),
+    )
 }
 
 /// Returns two spans. The first has weight 20, stored after more attributes than there are columns. The second starts
@@ -243,9 +246,9 @@ fn sampling_weights_match_the_reference() {
                     );
                     let [expected, found] = contexts.map(|context| {
                         (
-                            context.downsampled().is_set(),
-                            context.sampled().is_set(),
-                            context.sampling_signs().get().warning(),
+                            context.caveats().has_estimate(Estimate::Downsampled),
+                            context.caveats().has_estimate(Estimate::Sampled),
+                            context.caveats().sampling_signs().warning(),
                         )
                     });
                     assert_eq!(found, expected, "{settings:?} {shape:?}");

@@ -2,7 +2,7 @@
 
 use super::*;
 use common_cluster::{TenantChange, TenantPolicy};
-use common_plan::contract::{PlanHints, PlanOptions};
+use common_plan::contract::{Estimate, PlanHints, PlanOptions};
 use vtstorage_engine::store::Failpoint;
 
 /// Returns two traces of the first day: one that is only in the full variant, and one that is in both.
@@ -36,7 +36,10 @@ async fn later_rules_downsample_cold_partitions_and_undo_restores_no_erased_span
         ..PlanHints::default()
     });
     store.visible_spans_with(|| counting.child()).await.unwrap();
-    assert!(counting.downsampled().is_set(), "counts must be flagged as estimates");
+    assert!(
+        counting.caveats().has_estimate(Estimate::Downsampled),
+        "counts must be flagged as estimates"
+    );
     let for_erasure = || {
         QueryContext::unlimited().with_options(PlanOptions {
             for_erasure: true,

@@ -20,7 +20,7 @@ pub(super) async fn search(store: &TieringFixture) -> (BTreeSet<TraceId>, Option
         panic!("a search returns traces")
     };
     let ids = found.iter().map(|found| found.trace.trace_id);
-    (ids.collect(), context.partial().cause())
+    (ids.collect(), context.caveats().partial_cause())
 }
 
 /// Returns a store with cold partitions and empty caches.

@@ -252,7 +252,7 @@ impl JoinBatch {
             }
         }
         if let Some(id) = trace_id {
-            let partial = self.graph.query.context.partial();
+            let partial = self.graph.query.context.caveats();
             partial.add_truncated_trace(id, trace_spans as u64);
         }
         Ok(())

@@ -17,7 +17,7 @@ use common_model::span::sampling::{SamplingRules, SamplingSettings};
 use common_model::span::{Resource, Span, SpanKind, StatusCode};
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::{AttrValue, Attribute};
-use common_plan::contract::{PlanHints, PlanOptions, QueryContext, QueryError};
+use common_plan::contract::{Estimate, PlanHints, PlanOptions, QueryContext, QueryError};
 use common_plan::query::graph::{CallFunction, CallKey, CallSide, ServiceGraphQuery};
 use common_plan::query::parts::{HiddenSpans, HiddenTraces, RestrictedQuery, TraceGrouping};
 use common_plan::query::scalar::{BucketSize, BucketSpec};
@@ -190,8 +190,11 @@ async fn compare(engine: &Engine, plan: &QueryPlan, extent: &Extent) -> u64 {
         (actual, rollup_rows) = run(engine, plan, extent, contexts[1].clone(), true).await;
         assert!(!expected.is_empty(), "{plan:?}");
         assert!(actual.keys().eq(expected.keys()), "{plan:?}");
-        assert_eq!(contexts[0].sampled().is_set(), contexts[1].sampled().is_set());
-        let [scanned, rolled_up] = contexts.map(|context| context.sampling_signs().get().warning());
+        assert_eq!(
+            contexts[0].caveats().has_estimate(Estimate::Sampled),
+            contexts[1].caveats().has_estimate(Estimate::Sampled)
+        );
+        let [scanned, rolled_up] = contexts.map(|context| context.caveats().sampling_signs().warning());
         assert_eq!(scanned, rolled_up, "{plan:?}");
         for ((key, expected), actual) in expected.into_iter().zip(actual.into_values()) {
             for (expected, actual) in expected.into_iter().zip(actual) {
@@ -408,7 +411,7 @@ async fn rollups_follow_the_sampling_rules_of_queries_and_keep_their_warnings() 
             let (expected, _) = run(&engine, &plan, &extent, contexts[1].clone(), false).await;
             assert_eq!((actual, rollup_rows > 0), (expected, is_rebuilt));
             for context in contexts {
-                let warning = context.sampling_signs().get().warning().unwrap();
+                let warning = context.caveats().sampling_signs().warning().unwrap();
                 assert!(warning.contains("tracestate-elastic"), "{warning}");
                 assert!(warning.contains("only root spans"), "{warning}");
             }

@@ -1,0 +1,118 @@
+//! Reports the caveats of a request's queries in response headers. A single layer does so for all HTTP APIs, so that
+//! none can omit them.
+
+use axum::extract::Request;
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::middleware::Next;
+use axum::response::Response;
+use common_plan::contract::{CaveatReason, QueryCaveats};
+use std::cell::RefCell;
+
+const CAVEATS_HEADER: HeaderName = HeaderName::from_static("x-query-caveats");
+const PARTIAL_HEADER: HeaderName = HeaderName::from_static("x-partial-response");
+const PARTIAL_REASON_HEADER: HeaderName = HeaderName::from_static("x-partial-reason");
+const ESTIMATED_HEADER: HeaderName = HeaderName::from_static("x-estimated-response");
+const SAMPLING_WARNING_HEADER: HeaderName = HeaderName::from_static("x-sampling-warning");
+const QUERY_WARNING_HEADER: HeaderName = HeaderName::from_static("x-query-warning");
+
+const TRUE: HeaderValue = HeaderValue::from_static("true");
+
+/// Proxies reject responses with large headers.
+const MAX_HEADER_BYTES: usize = 1_000;
+
+tokio::task_local! {
+    /// The caveats of the queries that the current request has started.
+    static TRACKED: RefCell<Vec<QueryCaveats>>;
+}
+
+/// Sets `X-Partial-Response: true` if `partial` is true.
+pub fn mark_partial(mut response: Response, partial: bool) -> Response {
+    if partial {
+        response.headers_mut().insert(PARTIAL_HEADER, TRUE);
+    }
+    response
+}
+
+/// Registers the caveats of a query with the current request, if there is one.
+pub fn track_caveats(caveats: &QueryCaveats) {
+    _ = TRACKED.try_with(|tracked| tracked.borrow_mut().push(caveats.clone()));
+}
+
+/// Returns a copy of the caveats of all queries of the current request. It must be called on the request's own task.
+pub fn request_caveats() -> QueryCaveats {
+    let combined = QueryCaveats::default();
+    _ = TRACKED.try_with(|tracked| tracked.borrow().iter().for_each(|caveats| combined.include(caveats)));
+    combined
+}
+
+/// Runs `work` as one request. Returns its output, and the headers that report the caveats of its queries.
+pub async fn with_caveat_headers<T>(work: impl Future<Output = T>) -> (T, HeaderMap) {
+    let tracked = async {
+        let output = work.await;
+        (output, to_headers(&request_caveats()))
+    };
+    TRACKED.scope(RefCell::default(), tracked).await
+}
+
+/// Middleware version of [`with_caveat_headers`].
+pub async fn add_caveat_headers(request: Request, next: Next) -> Response {
+    let (mut response, headers) = with_caveat_headers(next.run(request)).await;
+    // An error has no result that the caveats could apply to.
+    if !response.status().is_server_error() {
+        response.headers_mut().extend(headers);
+    }
+    response
+}
+
+fn to_headers(caveats: &QueryCaveats) -> HeaderMap {
+    let mut headers = HeaderMap::new();
+    let mut reasons = Vec::new();
+    let mut sampling_warnings = Vec::new();
+    let mut query_warnings = Vec::new();
+    for caveat in caveats.list() {
+        reasons.push(caveat.reason.name());
+        match caveat.reason {
+            CaveatReason::Partial => _ = headers.insert(PARTIAL_HEADER, TRUE),
+            CaveatReason::Downsampled | CaveatReason::Sampled => _ = headers.insert(ESTIMATED_HEADER, TRUE),
+            CaveatReason::SamplingWeights => sampling_warnings.push(caveat.message),
+            _ => query_warnings.push(caveat.message),
+        }
+    }
+    reasons.dedup();
+    for (name, text) in [
+        (CAVEATS_HEADER, reasons.join(", ")),
+        (PARTIAL_REASON_HEADER, caveats.partial_cause().unwrap_or_default()),
+        (SAMPLING_WARNING_HEADER, sampling_warnings.join("; ")),
+        (QUERY_WARNING_HEADER, query_warnings.join("; ")),
+    ] {
+        headers.extend(to_header_value(&text).map(|value| (name, value)));
+    }
+    headers
+}
+
+/// Returns `None` for an empty text. Messages may quote the query or the spans, so they can contain any character.
+fn to_header_value(text: &str) -> Option<HeaderValue> {
+    let printable = text.chars().map(|c| if c.is_ascii_graphic() { c } else { ' ' });
+    let printable = String::from_iter(printable.take(MAX_HEADER_BYTES));
+    HeaderValue::try_from(printable.trim())
+        .ok()
+        .filter(|value| !value.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn headers_have_all_warnings_as_bounded_text() {
+        let caveats = QueryCaveats::default();
+        assert!(to_headers(&caveats).is_empty());
+        caveats.add(CaveatReason::NoEffect, "a\r\nSet-Cookie: b");
+        caveats.add(CaveatReason::LimitReached, "cut");
+        assert_eq!(to_headers(&caveats)[QUERY_WARNING_HEADER], "cut; a  Set-Cookie: b");
+        caveats.add(CaveatReason::NoEffect, &"x".repeat(5_000));
+        let headers = to_headers(&caveats);
+        assert_eq!(headers[QUERY_WARNING_HEADER].len(), MAX_HEADER_BYTES);
+        assert_eq!(headers[CAVEATS_HEADER], "limit_reached, no_effect");
+    }
+}
