@@ -146,7 +146,7 @@ pub fn duration_nanos(start: u64, end: u64) -> u64 {
     end.wrapping_sub(start).cast_signed().max(0).cast_unsigned()
 }
 
-/// Records with the same identity are the same span. See [`dedup`] for the complete rule.
+/// Records with the same identity are the same span, unless their endings conflict. See [`dedup`].
 pub type SpanIdentity<'a> = (TraceId, SpanId, SpanKind, UnixNanos, &'a str);
 
 impl Span {
@@ -157,6 +157,13 @@ impl Span {
 
     pub fn identity(&self) -> SpanIdentity<'_> {
         (self.trace_id, self.span_id, self.kind, self.start, &self.name)
+    }
+
+    pub fn ending(&self) -> dedup::SpanEnding {
+        dedup::SpanEnding {
+            duration: self.duration_nanos(),
+            status: self.status_code,
+        }
     }
 
     /// Returns the name of the service that emitted the span. Empty if the resource has none.
@@ -175,8 +182,10 @@ pub struct Trace {
 impl Trace {
     /// Sorts spans by (start, span id), and merges duplicate records of the same span.
     pub fn new(trace_id: TraceId, mut spans: Vec<Span>) -> Self {
-        let order =
-            |a: &Span, b: &Span| (a.start, a.span_id, a.kind, &a.name).cmp(&(b.start, b.span_id, b.kind, &b.name));
+        let order = |a: &Span, b: &Span| {
+            let by_identity = (a.start, a.span_id, a.kind, &a.name).cmp(&(b.start, b.span_id, b.kind, &b.name));
+            by_identity.then_with(|| b.ending().cmp(&a.ending()))
+        };
         spans.sort_by(order);
         if dedup::may_have_duplicates(&spans) {
             spans = dedup::deduplicate(spans);

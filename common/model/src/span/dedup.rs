@@ -10,12 +10,13 @@
 //! - one of them is a *lossy copy* of the other, from a format with less precision (`lossy`).
 //!
 //! So a client span and a server span that share an id remain two spans, as do finished spans that got the same id by
-//! mistake.
+//! mistake. So do records whose [endings](SpanEnding) conflict. If any record of a span has failed, the span has.
 
 use super::weight::WEIGHT_KEY;
 use super::{Span, SpanKind, StatusCode};
 use crate::time::UnixNanos;
 use crate::value::{Attribute, find};
+pub use ending::SpanEnding;
 pub use lossy::for_each_copy_identity;
 pub(crate) use lossy::portable_kind;
 pub(crate) use precision::MICROSECOND;
@@ -27,6 +28,7 @@ use std::hash::Hash;
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
+mod ending;
 mod lossy;
 mod precision;
 #[cfg(test)]
@@ -56,11 +58,11 @@ pub enum DedupMode {
 /// Returns, for each span with several records, the indexes of these records in ascending order.
 pub fn find_duplicates(records: &[Span], mode: DedupMode) -> Vec<Vec<usize>> {
     let mut order: Vec<(usize, &Span)> = records.iter().enumerate().collect();
-    order.sort_by_key(|(_, span)| span.identity());
+    order.sort_by_key(|(_, span)| (span.identity(), Reverse(span.ending())));
     let mut duplicates = Vec::new();
     let id_groups = order.chunk_by(|(_, a), (_, b)| (a.trace_id, a.span_id) == (b.trace_id, b.span_id));
     for id_group in id_groups.filter(|id_group| id_group.len() > 1) {
-        let identical = id_group.chunk_by(|(_, a), (_, b)| a.identity() == b.identity());
+        let identical = split_into_spans(id_group);
         let mut spans: Vec<RecordGroup<'_>> = identical.filter_map(RecordGroup::new).collect();
         if mode == DedupMode::Complete {
             spans = assign_lossy_copies(assign_partial_records(spans));
@@ -76,9 +78,21 @@ pub fn find_duplicates(records: &[Span], mode: DedupMode) -> Vec<Vec<usize>> {
     duplicates
 }
 
+/// Splits sorted records wherever the identity changes or the endings conflict.
+fn split_into_spans<'r, 's>(mut records: &'r [(usize, &'s Span)]) -> impl Iterator<Item = &'r [(usize, &'s Span)]> {
+    std::iter::from_fn(move || {
+        let ((_, first), others) = records.split_first()?;
+        let superseded = others
+            .iter()
+            .take_while(|(_, other)| first.identity() == other.identity() && first.ending().supersedes(other.ending()));
+        records.split_off(..=superseded.count())
+    })
+}
+
 /// The records of one span.
 struct RecordGroup<'a> {
     longest: &'a Span,
+    ending: SpanEnding,
     has_start: bool,
     is_finished: bool,
     indexes: Vec<usize>,
@@ -89,6 +103,7 @@ impl<'a> RecordGroup<'a> {
         let spans = || identical.iter().map(|(_, span)| *span);
         Some(Self {
             longest: spans().max_by_key(|span| least_duration(span))?,
+            ending: spans().map(Span::ending).max()?,
             has_start: spans().any(has_start),
             is_finished: spans().any(|span| span.duration_nanos() > 0),
             indexes: identical.iter().map(|(index, _)| *index).collect(),
@@ -99,6 +114,9 @@ impl<'a> RecordGroup<'a> {
     fn accepts_partial(&self, part: &Self) -> bool {
         let span = self.longest;
         let other = part.longest;
+        if part.has_start && span.name == other.name && !self.ending.is_compatible_with(part.ending) {
+            return false;
+        }
         let kinds_fit = span.kind == other.kind || [span.kind, other.kind].contains(&SpanKind::UNSPECIFIED);
         // Servers rename a span after its route once that is known, which is after the span started.
         let may_be_renamed = self.is_finished != part.is_finished || self.has_start != part.has_start;
@@ -145,7 +163,10 @@ fn assign_lossy_copies(mut groups: Vec<RecordGroup<'_>>) -> Vec<RecordGroup<'_>>
         let copy = next.longest;
         let (first, last) = TimePrecision::from_span(copy).range_around(copy.start.0).into_inner();
         let distance = |&(start, index): &(u64, usize)| {
-            let span = spans.get(index)?.longest;
+            let group = spans
+                .get(index)
+                .filter(|group| group.ending.is_compatible_with(next.ending))?;
+            let span = group.longest;
             let duration_error = span.duration_nanos().abs_diff(copy.duration_nanos());
             lossy::is_copy(copy, span).then_some((duration_error, start.abs_diff(copy.start.0), index))
         };
@@ -264,6 +285,10 @@ fn completeness(record: &Span) -> impl Ord + use<> {
 
 /// Adds to a span the data that only another of its records has. Returns true if anything was added.
 fn complete_from(span: &mut Span, other: &Span) -> bool {
+    if other.status_code == StatusCode::ERROR && span.status_code != StatusCode::ERROR {
+        // A failure replaces any other status below.
+        span.status_code = StatusCode::UNSET;
+    }
     if span.status_code == StatusCode::UNSET && other.status_code != StatusCode::UNSET {
         span.status_message = Arc::default();
     }

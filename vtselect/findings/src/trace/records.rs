@@ -1,7 +1,8 @@
 //! Sorts and deduplicates the stored spans of a trace, and resolves their parents.
 
 use common_model::ids::SpanId;
-use common_model::span::SpanKind;
+use common_model::span::dedup::SpanEnding;
+use common_model::span::{SpanKind, StatusCode};
 use std::collections::HashMap;
 
 /// The fields of a span that an outline needs. Strings are indexes into lists that several traces share.
@@ -29,8 +30,12 @@ pub(super) const MISSING: i64 = -2;
 /// is kept.
 pub(super) fn sort_and_dedup(spans: &mut Vec<OutlineRecord>) {
     let identity = |span: &OutlineRecord| (span.start, span.id, span.kind, span.name);
-    spans.sort_unstable_by(|a, b| (identity(a), b.duration, a).cmp(&(identity(b), a.duration, b)));
-    spans.dedup_by_key(|span| identity(span));
+    let ending = |span: &OutlineRecord| SpanEnding {
+        duration: span.duration,
+        status: StatusCode(span.status.into()),
+    };
+    spans.sort_unstable_by(|a, b| (identity(a), ending(b), a).cmp(&(identity(b), ending(a), b)));
+    spans.dedup_by(|span, kept| identity(span) == identity(kept) && ending(kept).supersedes(ending(span)));
 }
 
 /// Returns for each span the index of its parent, or [`ROOT`] or [`MISSING`]. The result has no cycles: the first span

@@ -36,7 +36,8 @@ pub use table_builder::DecodeLimits;
 use bytes::Bytes;
 use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
 use common_model::invariant::DebugUnwrap;
-use common_model::span::dedup::MISSING_START_KEY;
+use common_model::span::dedup::{MISSING_START_KEY, SpanEnding};
+use common_model::span::{StatusCode, duration_nanos};
 
 /// The meaning of a cell's column: an attribute, or an intrinsic field that most rows do not have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -81,6 +82,15 @@ pub struct SpanRow {
     pub cells_end: u32,
     pub events_end: u32,
     pub links_end: u32,
+}
+
+impl SpanRow {
+    pub fn ending(&self) -> SpanEnding {
+        SpanEnding {
+            duration: duration_nanos(self.start, self.end),
+            status: StatusCode(self.status),
+        }
+    }
 }
 
 /// One event of a span.

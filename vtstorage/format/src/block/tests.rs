@@ -174,13 +174,13 @@ proptest! {
                     prop_assert_eq!(span.start.day(), block.day);
                     let identity = format!("{} {:?}", batch.tenant, span.identity());
                     let records = sent.get(&identity).expect("the span should be one of those sent");
-                    let joined = deduplicate(records.clone()).into_iter().map(comparable);
-                    prop_assert_eq!(vec![comparable(span)], joined.collect::<Vec<_>>());
+                    let joined: Vec<_> = deduplicate(records.clone()).into_iter().map(comparable).collect();
+                    prop_assert!(joined.contains(&comparable(span)), "{joined:?}");
                     seen += 1;
                 }
             }
         }
-        prop_assert_eq!(seen, sent.len());
+        prop_assert_eq!(seen, sent.into_values().flat_map(deduplicate).count());
     }
 
     #[test]

@@ -129,6 +129,44 @@ fn an_error_status_in_any_record_is_kept() {
     assert_merged(&failed(record("get", 0, &[])), &finished, &failed(finished.clone()));
 }
 
+fn job(seconds: u64, status_code: StatusCode) -> Span {
+    let start = 1_790_000_000;
+    Span {
+        start: UnixNanos(start * 1_000_000_000),
+        end: UnixNanos((start + seconds) * 1_000_000_000),
+        status_code,
+        ..record("test", 0, &[("runner", &format!("{seconds} {status_code:?}"))])
+    }
+}
+
+#[test]
+fn a_record_that_outlasts_a_final_one_is_another_span() {
+    for jobs in [
+        [job(90, StatusCode::OK), job(40, StatusCode::ERROR)],
+        [job(90, StatusCode::UNSET), job(40, StatusCode::ERROR)],
+        [job(90, StatusCode::ERROR), job(40, StatusCode::ERROR)],
+        [job(90, StatusCode::OK), job(40, StatusCode::OK)],
+        [job(90, StatusCode::OK), job(0, StatusCode::ERROR)],
+    ] {
+        assert!(find_duplicates(&jobs, DedupMode::Identical).is_empty());
+        let records = [&jobs[..], &jobs[..], &[job(0, StatusCode::UNSET)]].concat();
+        assert_eq!(deduplicate(records), jobs);
+    }
+}
+
+#[test]
+fn a_failure_wins_among_records_that_end_together() {
+    let failed = job(40, StatusCode::ERROR);
+    let mut passed = job(40, StatusCode::OK);
+    assert_merged(&failed, &passed, &failed);
+    passed.end.0 += 7;
+    let merged = Span {
+        status_code: StatusCode::ERROR,
+        ..passed.clone()
+    };
+    assert_merged(&failed, &passed, &merged);
+}
+
 #[test]
 fn spans_that_only_share_an_id_are_not_merged() {
     let one = record("get", 5, &[]);
@@ -341,6 +379,17 @@ fn conflicting_records_resolve_the_same_way_in_any_order() {
 }
 
 proptest! {
+    #[test]
+    fn replicas_keep_the_same_jobs_and_every_failure(endings in prop::collection::vec((1..5_u64, 0..3), 1..8)) {
+        let jobs: Vec<Span> = endings.into_iter().map(|(seconds, code)| job(seconds, StatusCode(code))).collect();
+        let stored = jobs.iter().fold(Vec::new(), |stored, next| deduplicate([stored, vec![next.clone()]].concat()));
+        let kept: BTreeSet<SpanEnding> = stored.iter().map(Span::ending).collect();
+        for failed in jobs.iter().filter(|job| job.status_code == StatusCode::ERROR) {
+            prop_assert!(kept.contains(&failed.ending()));
+        }
+        prop_assert_eq!(kept, deduplicate(jobs).iter().map(Span::ending).collect::<BTreeSet<_>>());
+    }
+
     #[test]
     fn the_order_of_records_does_not_matter(mut records in records()) {
         let whole = sorted(deduplicate(records.clone()));

@@ -2,7 +2,8 @@
 
 use common_model::ids::SpanId;
 use common_model::invariant::DebugUnwrap;
-use common_model::span::Span;
+use common_model::span::dedup::SpanEnding;
+use common_model::span::{Span, StatusCode};
 use common_model::value::AttrValue;
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -22,6 +23,7 @@ pub struct SpanNode {
     /// In nanoseconds
     pub duration: u64,
     pub kind: i32,
+    pub status: StatusCode,
     /// Hash of the span name: see [`SpanNode::hash_name`].
     pub name_hash: u64,
     /// A bit for each filter of the query that the span matches. The first filter is the lowest bit.
@@ -43,8 +45,16 @@ impl SpanNode {
             start: span.start.0,
             duration: span.duration_nanos(),
             kind: span.kind.0,
+            status: span.status_code,
             name_hash: Self::hash_name(span.name.as_bytes()),
             filter_bits: 0,
+        }
+    }
+
+    fn ending(&self) -> SpanEnding {
+        SpanEnding {
+            duration: self.duration,
+            status: self.status,
         }
     }
 
@@ -134,11 +144,12 @@ impl TraceSpanTable {
     /// Returns the first error from `visit`.
     pub fn for_each_trace<E>(&self, mut visit: impl FnMut(u32, TraceSpans<'_>) -> Result<(), E>) -> Result<(), E> {
         let identity = |row: u32| self.node(row).identity();
+        let ending = |row: u32| self.node(row).ending();
         let mut order: Vec<u32> = (0..self.len()).collect();
         // The spans of a block arrive sorted, in which case the sort is a single pass. A span that was stored under two
         // epochs has both its records here, and the one that ended last wins.
-        order.sort_by_key(|row| (identity(*row), Reverse(self.node(*row).duration)));
-        order.dedup_by_key(|row| identity(*row));
+        order.sort_by_key(|row| (identity(*row), Reverse(ending(*row))));
+        order.dedup_by(|row, kept| identity(*row) == identity(*kept) && ending(*kept).supersedes(ending(*row)));
         for rows in order.chunk_by(|a, b| self.node(*a).trace == self.node(*b).trace) {
             let trace = rows.first().map_or(0, |first| self.node(*first).trace);
             visit(trace, TraceSpans { table: self, rows })?;

@@ -4,8 +4,10 @@ use crate::leaf::query::LeafQuery;
 use crate::store::HeadBatch;
 use common_model::ids::{SpanId, TraceId};
 use common_model::invariant::DebugUnwrap;
+use common_model::span::dedup::SpanEnding;
 use common_model::value::AttrValue;
 use common_plan::query::{Column, SpanField};
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -26,6 +28,8 @@ pub(super) struct CallSpan {
     /// Distinguishes spans with the same id: start time, kind and name hash. Set only for heads, because a block
     /// contains no duplicates.
     identity: (u64, i32, u64),
+    /// Also set only for heads.
+    ending: SpanEnding,
 }
 
 /// The spans of one source, grouped by trace and sorted by start time within each trace.
@@ -88,16 +92,25 @@ impl CallSpanTable {
             service: services.get(r.resource as usize).copied().debug_unwrap_or_default(),
             is_match: matching.as_ref().is_some_and(|rows| rows.contains(row)),
             identity: (r.start, r.kind, xxhash_rust::xxh3::xxh3_64(batch.bytes(r.name))),
+            ending: r.ending(),
         }));
         Ok(())
     }
 
     /// Groups the spans of all head batches by trace and removes duplicates.
     pub(super) fn finish_heads(&mut self) {
-        self.spans
-            .sort_by_key(|span| (span.trace, span.identity.0, span.id, span.identity));
+        self.spans.sort_by_key(|span| {
+            (
+                span.trace,
+                span.identity.0,
+                span.id,
+                span.identity,
+                Reverse(span.ending),
+            )
+        });
         self.spans.dedup_by(|duplicate, span| {
-            let same = (duplicate.trace, duplicate.id, duplicate.identity) == (span.trace, span.id, span.identity);
+            let same = (duplicate.trace, duplicate.id, duplicate.identity) == (span.trace, span.id, span.identity)
+                && span.ending.supersedes(duplicate.ending);
             span.is_match |= same && duplicate.is_match;
             same
         });

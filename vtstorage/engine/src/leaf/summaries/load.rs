@@ -86,12 +86,13 @@ fn load_fields(
 }
 
 /// The fields of a [`SpanNode`].
-pub(super) const NODE_FIELDS: [SpanField; 6] = [
+pub(super) const NODE_FIELDS: [SpanField; 7] = [
     SpanField::SpanId,
     SpanField::ParentSpanId,
     SpanField::Start,
     SpanField::Duration,
     SpanField::Kind,
+    SpanField::StatusCode,
     SpanField::Name,
 ];
 
@@ -198,6 +199,7 @@ fn set_number(node: &mut SpanNode, field: SpanField, number: u64) {
         SpanField::Start => node.start = number,
         SpanField::Duration => node.duration = number,
         SpanField::Kind => node.kind = number as i32,
+        SpanField::StatusCode => node.status.0 = number as i32,
         _ => {}
     }
 }

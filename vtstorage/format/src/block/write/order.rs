@@ -6,6 +6,7 @@ use crate::rows::RowSet;
 use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
 use common_model::time::UnixNanos;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -88,7 +89,7 @@ pub(super) fn plan_blocks(
         for rows in tenants.values_mut() {
             sort(batches, rows);
             rows.dedup_by(|next, first| {
-                let is_duplicate = is_same_span(batches, *next, *first);
+                let is_duplicate = supersedes(batches, *first, *next);
                 if is_duplicate {
                     duplicates.entry((first.batch, first.row)).or_default().push(*next);
                 }
@@ -106,10 +107,19 @@ pub(super) fn plan_blocks(
     out
 }
 
-/// Sorts rows by (hash, trace id, start, span id, kind, name).
+/// Sorts rows by (hash, trace id, start, span id, kind, name), then by descending ending.
 fn sort(batches: &[Arc<SpanBatch>], rows: &mut [RowRef]) {
     let full_key = |row_ref: &RowRef| {
-        resolve_row(batches, *row_ref).map(|(b, r)| (r.trace_id, r.start, r.span_id, r.kind, b.bytes(r.name)))
+        resolve_row(batches, *row_ref).map(|(b, r)| {
+            (
+                r.trace_id,
+                r.start,
+                r.span_id,
+                r.kind,
+                b.bytes(r.name),
+                Reverse(r.ending()),
+            )
+        })
     };
     rows.sort_unstable_by(|a, b| {
         (a.hash, a.start)
@@ -125,13 +135,19 @@ fn sort(batches: &[Arc<SpanBatch>], rows: &mut [RowRef]) {
     }
 }
 
-fn is_same_span(batches: &[Arc<SpanBatch>], a: RowRef, b: RowRef) -> bool {
-    if (a.hash, a.start) != (b.hash, b.start) {
+/// True if `next` is another record of the span whose first row in sort order is `first`.
+fn supersedes(batches: &[Arc<SpanBatch>], first: RowRef, next: RowRef) -> bool {
+    if (first.hash, first.start) != (next.hash, next.start) {
         return false;
     }
     let identity =
         |row_ref| resolve_row(batches, row_ref).map(|(b, r)| (r.trace_id, r.span_id, r.kind, b.bytes(r.name)));
-    identity(a) == identity(b)
+    let ending = |row_ref| {
+        resolve_row(batches, row_ref)
+            .map(|(_, row)| row.ending())
+            .unwrap_or_default()
+    };
+    identity(first) == identity(next) && ending(first).supersedes(ending(next))
 }
 
 /// Splits the rows evenly into the smallest number of blocks that can hold them.

@@ -14,8 +14,8 @@ impl NaiveTrace {
             let name = SpanNode::hash_name(span.name.as_bytes());
             (span.start, span.span_id, span.kind, name)
         };
-        spans.sort_by_key(key);
-        spans.dedup_by_key(|span| key(span));
+        spans.sort_by_key(|span| (key(span), std::cmp::Reverse(span.ending())));
+        spans.dedup_by(|span, kept| key(span) == key(kept) && kept.ending().supersedes(span.ending()));
         Self(spans)
     }
 

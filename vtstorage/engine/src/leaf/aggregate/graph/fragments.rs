@@ -6,6 +6,7 @@ use crate::leaf::aggregate::matched_rows::MatchedRows;
 use crate::leaf::query::LeafQuery;
 use common_model::ids::{Epoch, SpanId};
 use common_model::invariant::DebugUnwrap;
+use common_model::span::dedup::SpanEnding;
 use common_plan::query::graph::{ParentRef, ServiceGraphQuery};
 use common_plan::query::{Column, SpanField};
 use std::ops::Range;
@@ -45,6 +46,7 @@ pub(super) struct SpanVersion {
     pub(super) start: u64,
     /// The code of the span name.
     pub(super) name: u32,
+    pub(super) ending: SpanEnding,
     pub(super) epoch: Epoch,
 }
 
@@ -213,14 +215,28 @@ impl LoadedFragments {
             .load_codes(source, &matched, &unbucketed_key(Column::Field(SpanField::Name)))?
             .unwrap_or_default();
         names.resize(matched.len, 0);
-        versions.extend(names.into_iter().map(|name| SpanVersion { start: 0, name, epoch }));
-        let starts = source.load(&Column::Field(SpanField::Start), rows_to_load)?;
-        for_each_int(starts.as_ref(), &matched, |position, start| {
-            if let Some(version) = versions.get_mut(first + position) {
-                version.start = start.cast_unsigned();
-            }
-        });
-        Ok(())
+        versions.extend(names.into_iter().map(|name| SpanVersion {
+            start: 0,
+            name,
+            ending: SpanEnding::default(),
+            epoch,
+        }));
+        let mut load = |field, set: fn(&mut SpanVersion, i64)| {
+            let values = source.load(&Column::Field(field), rows_to_load)?;
+            for_each_int(values.as_ref(), &matched, |position, value| {
+                if let Some(version) = versions.get_mut(first + position) {
+                    set(version, value);
+                }
+            });
+            Ok::<(), StorageError>(())
+        };
+        load(SpanField::Start, |version, start| version.start = start.cast_unsigned())?;
+        load(SpanField::Duration, |version, nanos| {
+            version.ending.duration = nanos.cast_unsigned()
+        })?;
+        load(SpanField::StatusCode, |version, code| {
+            version.ending.status.0 = code as i32
+        })
     }
 
     /// Replaces all codes, including those of span names, as [`GraphSpanList::recode`] does.

@@ -10,6 +10,7 @@ use common_plan::query::graph::{CallMatcher, GraphSpan, ParentRef, SharedIdDetec
 use common_plan::schedule::maybe_yield;
 use hashbrown::HashMap;
 use parking_lot::Mutex;
+use std::cmp::Reverse;
 use std::ops::Range;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -128,16 +129,25 @@ impl FragmentJoin {
     /// Keeps the record with the earliest epoch of each span. The choice must not depend on which sources are targets,
     /// because their calls may be found by different batches or queries.
     fn remove_duplicates(&self, spans: &mut Vec<LoadedSpanRef>) {
-        let identity_and_epoch = |span: &LoadedSpanRef| {
+        let to_record = |span: LoadedSpanRef| {
             let source = self.sources.get(span.source as usize)?;
             let position = span.position as usize;
             let version = source.versions.as_ref()?.get(position)?;
             let id = source.ids.get(position)?.span;
             let kind = source.spans.nodes.get(position)?.kind;
-            Some(((version.start, id, kind, version.name), version.epoch))
+            Some(((version.start, id, kind, version.name), *version, span))
         };
-        spans.sort_by_key(identity_and_epoch);
-        spans.dedup_by_key(|span| identity_and_epoch(span).map(|(identity, _)| identity));
+        let mut records: Vec<_> = spans.drain(..).filter_map(to_record).collect();
+        records.sort_by_key(|(identity, version, _)| (*identity, Reverse(version.ending)));
+        records.dedup_by(|(identity, version, span), (kept_identity, kept_version, kept_span)| {
+            let is_duplicate = identity == kept_identity && kept_version.ending.supersedes(version.ending);
+            if is_duplicate && version.epoch < kept_version.epoch {
+                kept_version.epoch = version.epoch;
+                *kept_span = *span;
+            }
+            is_duplicate
+        });
+        spans.extend(records.into_iter().map(|(_, _, span)| span));
     }
 }
 
