@@ -8,7 +8,7 @@ use crate::api_error::{PlainTextFormat, QueryApiError};
 use crate::tempo::metrics::{MetricsIntervals, MetricsSeriesSet, query_series};
 use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::contract::{Estimate, QueryError};
+use common_plan::contract::{Caveat, CaveatReason, QueryError};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
 use common_plan::schedule::while_blocked;
 use common_server::running_queries::QueryCaller;
@@ -79,25 +79,25 @@ pub(super) async fn run(
     if result.is_ok() {
         session.mark_completed();
     }
-    if let Ok(report) = &mut result {
-        if let Some(warning) = session.context().caveats().sampling_signs().warning() {
-            report.prepend_warning(&format!("SAMPLING: {warning}."));
+    let has_failed = result.is_err();
+    let (Ok(report) | Err(ToolError(report))) = &mut result;
+    for caveat in session.caveats().list().iter().rev() {
+        if !has_failed || caveat.reason == CaveatReason::Partial {
+            report.prepend_warning(&format_caveat(caveat));
         }
-        if let Some(warning) = session.caveats().data_warning() {
-            report.prepend_warning(&super::render::escape_hidden(warning));
-        }
-        if session.context().caveats().has_estimate(Estimate::Sampled) {
-            report.prepend_warning(SAMPLED_WARNING);
-        }
-        if session.context().caveats().has_estimate(Estimate::Downsampled) {
-            report.prepend_warning(ESTIMATED_WARNING);
-        }
-    }
-    if let Some(warning) = session.caveats().partial_warning() {
-        let (Ok(report) | Err(ToolError(report))) = &mut result;
-        report.prepend_warning(&format!("PARTIAL RESULT: {warning}."));
     }
     result
+}
+
+fn format_caveat(caveat: &Caveat) -> String {
+    let message = super::render::escape_hidden(&caveat.message);
+    match caveat.reason {
+        CaveatReason::Partial => format!("PARTIAL RESULT: {message}."),
+        CaveatReason::Downsampled => ESTIMATED_WARNING.to_owned(),
+        CaveatReason::Sampled => SAMPLED_WARNING.to_owned(),
+        CaveatReason::SamplingWeights => format!("SAMPLING: {message}."),
+        _ => format!("WARNING: {message}."),
+    }
 }
 
 impl McpToolCall {

@@ -10,16 +10,13 @@ use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::PlanHints;
 use common_plan::query::scalar::{BucketSize, BucketSpec};
 use common_plan::query::{
-    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, GroupKeyValue, Predicate,
-    QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, GroupKeyValue, QueryPlan,
+    QueryResult, QueryShape, SpanField, SpanFilter,
 };
 use std::collections::BTreeSet;
 use std::time::Duration;
 use vtselect_runner::query::QuerySession;
-
-/// Limits the search for spans that started before a window. By default, older partitions may be in object storage and
-/// reject spans anyway. A span that claims to be longer counts when it starts.
-const MAX_SPAN_DURATION: Duration = Duration::from_secs(7 * 86_400);
+use vtselect_runner::query::checks::{MAX_SPAN_DURATION, long_spans_ending_in};
 
 /// The precision with which the starts of long spans are located. A service graph plan reads this far around its range
 /// in any case.
@@ -93,13 +90,8 @@ impl LongSpanCounting {
     }
 
     /// Returns a filter for the long spans that end from `first` to `last`, inclusive.
-    pub(super) fn ends_within(self, first: u64, last: u64) -> SpanFilter {
-        let within = |field, min, max| SpanFilter::Test(Column::Field(field), Predicate::Int { min, max });
-        let nanos = |duration: Duration| duration.as_nanos().cast_signed();
-        // Storage prunes by the end only if its upper bound is a valid time.
-        let last = i128::from(last).min(i64::MAX.into());
-        let is_long = within(SpanField::Duration, nanos(self.threshold) + 1, nanos(MAX_SPAN_DURATION));
-        is_long.and(within(SpanField::End, first.into(), last))
+    fn ends_within(self, first: u64, last: u64) -> SpanFilter {
+        long_spans_ending_in(self.threshold, first, last)
     }
 }
 

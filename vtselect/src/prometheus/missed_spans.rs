@@ -1,11 +1,11 @@
-//! Warns if the latest window of a query misses a long span. Spans count when they start, but arrive when they end, so an
-//! alert never sees a span that is longer than its window.
+//! Checks whether the latest windows of a query [miss long spans](AlertWindow). Some matchers apply only to the series of
+//! a plan, so a check of the plan alone would warn too often.
 //!
 //! The usual cost is one plan per window length, which storage answers from the latest end and the longest duration of
 //! each block. Only if it finds such spans are they compared with the selectors.
 
 use super::error::PromApiError;
-use super::long_spans::{LongSpanCounting, locate_starts, run_restricted};
+use super::long_spans::{locate_starts, run_restricted};
 use super::lower::EvalSteps;
 use super::metric::SpanMetricFamily;
 use super::selection::{KeptLabels, MetricSelection, SelectionWindowFunction};
@@ -15,16 +15,11 @@ use common_plan::contract::PlanHints;
 use common_plan::query::SpanFilter;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use vtselect_runner::query::checks::AlertWindow;
 use vtselect_runner::query::windows::SlidingWindows;
 
 /// Grafana's alerts may use short range queries. A longer one is a chart, which shows long spans where they start.
 const MAX_ALERT_RANGE: Duration = Duration::from_secs(1_800);
-
-/// Longer windows belong to reports and error budgets, which miss hardly any span.
-const MAX_ALERT_WINDOW: Duration = Duration::from_secs(6 * 3_600);
-
-/// Exporters delay all spans by about this long, so shorter ones are no special case.
-const MIN_LONG_DURATION: Duration = Duration::from_secs(10);
 
 /// Joining calls costs the same however few are long. If long spans start further apart, they are assumed to match.
 const MAX_JOINED_RANGE: Duration = Duration::from_secs(1_200);
@@ -44,53 +39,34 @@ impl MissedSpanCheck {
         for selection in selections {
             let width = Duration::from_nanos(selection.windows.width);
             let counts_spans = selection.metric.is_counter() && !selection.metric.is_usage();
-            if may_be_alert && counts_spans && width <= MAX_ALERT_WINDOW && selection.windows.last_end() == end {
+            if may_be_alert && counts_spans && selection.windows.last_end() == end {
                 by_width.entry(width).or_default().push(selection.clone());
             }
         }
         Self { end, by_width }
     }
 
-    pub(super) async fn warning(self, session: &mut PromqlSession) -> Option<String> {
+    pub(super) async fn run(self, session: &mut PromqlSession) {
         let auxiliary = session.query_session().context().auxiliary();
         let main = session.query_session_mut().replace_context(auxiliary);
-        let warning = self.check_windows(session).await;
-        session.query_session_mut().replace_context(main);
-        warning
-    }
-
-    async fn check_windows(self, session: &mut PromqlSession) -> Option<String> {
         for (width, selections) in self.by_width {
-            let window = TimeRange::new(self.end.saturating_sub(width), self.end);
-            let threshold = (width / 2).max(MIN_LONG_DURATION);
-            match misses_spans(session, window, LongSpanCounting { threshold }, selections).await {
-                Ok(false) => {}
-                Ok(true) => {
-                    return Some(format!(
-                        "spans longer than {threshold:?} ended in the latest window of {width:?}, but are not counted in \
-                         it because they started earlier: use a longer window, or alert on the series of remote write"
-                    ));
-                }
-                // The check reads older partitions than the query, whose result does not depend on them.
-                Err(error) => return Some(format!("cannot check whether the result misses long spans: {error}")),
+            if let Some(window) = AlertWindow::new(TimeRange::new(self.end.saturating_sub(width), self.end))
+                && window.report(misses_spans(session, window, selections).await, main.caveats())
+            {
+                break;
             }
         }
-        None
+        session.query_session_mut().replace_context(main);
     }
 }
 
 /// True if a selection matches a long span that starts before `window` and ends within it.
 async fn misses_spans(
     session: &mut PromqlSession,
-    window: TimeRange,
-    long_spans: LongSpanCounting,
+    window: AlertWindow,
     selections: Vec<MetricSelection>,
 ) -> Result<bool, PromApiError> {
-    let Some(last_earlier) = window.start.0.checked_sub(1) else {
-        return Ok(false);
-    };
-    let earlier = TimeRange::new(LongSpanCounting::start_range(window).start, UnixNanos(last_earlier));
-    let ends_inside = long_spans.ends_within(window.start.0, window.end.0);
+    let (earlier, ends_inside) = window.missed_spans();
     let starts = locate_starts(session.query_session(), session.tenant(), earlier, ends_inside.clone()).await?;
     let (Some(first), Some(last)) = (starts.first(), starts.last()) else {
         return Ok(false);

@@ -6,33 +6,33 @@ use super::lower::EvalSteps;
 use super::series::PromqlSeries;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
-use common_plan::contract::QueryError;
+use common_plan::contract::{QueryCaveats, QueryError};
 use std::fmt::{self, Display, Formatter};
 use std::io::Write as _;
-use vtselect_runner::http::{JSON_CONTENT_TYPE, ResponseRenderer, ResponseWriter, json, mark_partial, partial_warning};
+use vtselect_runner::http::{JSON_CONTENT_TYPE, ResponseRenderer, ResponseWriter, json};
 
 /// Builds a small success response. `write` appends the value of its `data` field.
-pub(super) fn success(partial: bool, write: impl FnOnce(&mut Vec<u8>)) -> Response {
-    let mut body = envelope_start(partial);
+pub(super) fn success(write: impl FnOnce(&mut Vec<u8>)) -> Response {
+    let mut body = envelope_start(false);
     write(&mut body);
-    body.extend(envelope_end(&[], partial));
-    mark_partial(([(CONTENT_TYPE, JSON_CONTENT_TYPE)], body).into_response(), partial)
+    body.extend(envelope_end(&[]));
+    ([(CONTENT_TYPE, JSON_CONTENT_TYPE)], body).into_response()
 }
 
 /// Like [`success`], with warnings and for a value that may be large.
 pub(super) async fn render_success(
     renderer: ResponseRenderer,
-    warnings: &[String],
-    partial: bool,
+    caveats: &QueryCaveats,
     write: impl FnOnce(&mut ResponseWriter) -> Result<(), QueryError> + Send + 'static,
 ) -> Result<Response, QueryError> {
-    let end = envelope_end(warnings, partial);
+    let partial = caveats.is_partial();
+    let end = envelope_end(&caveats.messages());
     let body = renderer.render(move |out| {
         out.append(&envelope_start(partial))?;
         write(out)?;
         out.append(&end)
     });
-    Ok(mark_partial(body.await?.into_response(JSON_CONTENT_TYPE), partial))
+    Ok(body.await?.into_response(JSON_CONTENT_TYPE))
 }
 
 fn envelope_start(partial: bool) -> Vec<u8> {
@@ -45,15 +45,11 @@ fn envelope_start(partial: bool) -> Vec<u8> {
     out
 }
 
-/// Must be called on the request's task, which knows the cause of a partial result.
-fn envelope_end(warnings: &[String], partial: bool) -> Vec<u8> {
-    let incomplete = partial.then(partial_warning);
-    let warnings = warnings.iter().map(String::as_str).chain(incomplete.as_deref());
-    let warnings: Vec<&str> = warnings.collect();
+fn envelope_end(warnings: &[String]) -> Vec<u8> {
     let mut out = Vec::new();
     if !warnings.is_empty() {
         out.extend_from_slice(b",\"warnings\":");
-        write_array(&mut out, warnings.into_iter(), json::string);
+        write_array(&mut out, warnings.iter().map(String::as_str), json::string);
     }
     out.push(b'}');
     out

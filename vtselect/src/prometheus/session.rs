@@ -17,12 +17,11 @@ use super::shared_plans::{SharedPlanResult, SharedPlans};
 use super::usage::apply_price;
 use super::warnings::LabelWarnings;
 use common_model::ids::TenantId;
-use common_model::span::sampling::SamplingSigns;
 use common_model::time::TimeRange;
-use common_plan::contract::{Estimate, PlanHints, QueryContext, QueryError};
+use common_plan::contract::{CaveatReason, PlanHints, QueryCaveats, QueryContext, QueryError};
 use common_plan::query::{AggregateGroups, CatalogQuery, Column, QueryPlan, QueryResult, QueryShape, SpanFilter};
 use common_plan::schedule::maybe_yield;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 use vtselect_runner::http::ResponseRenderer;
@@ -38,8 +37,6 @@ pub(super) struct PromqlSession {
     shared_plans: Arc<SharedPlans>,
     /// `None` if span names are not folded.
     max_span_names: Option<usize>,
-    has_folded: bool,
-    program_warnings: BTreeSet<&'static str>,
     label_warnings: LabelWarnings,
     /// `None` if all spans count when they start.
     long_spans: Option<LongSpanCounting>,
@@ -90,8 +87,6 @@ impl PromqlSession {
             attributes: None,
             shared_plans: api.shared_plans.clone(),
             max_span_names: None,
-            has_folded: false,
-            program_warnings: BTreeSet::new(),
             label_warnings: LabelWarnings::default(),
             long_spans: None,
         })
@@ -137,25 +132,23 @@ impl PromqlSession {
 
     /// Runs a plan that returns groups, sharing the execution with concurrent requests for the same plan.
     async fn run_shared_plan(
-        &self,
+        &mut self,
         plan: &QueryPlan,
         long_spans: Option<LongSpanCounting>,
     ) -> Result<Arc<SharedPlanResult>, PromApiError> {
+        let context = self.session.context().clone();
+        let shared_plans = self.shared_plans.clone();
         let execute = async {
-            let groups = self.run_group_plan(plan, long_spans, PlanHints::default()).await?;
-            let partial_cause = self.session.caveats().partial_cause();
-            let estimated = self.is_estimated();
+            // The requests that share the plan must get only the caveats of this plan.
+            let auxiliary = self.session.context().auxiliary();
+            let main = self.session.replace_context(auxiliary);
+            let groups = self.run_group_plan(plan, long_spans, PlanHints::default()).await;
+            let caveats = self.session.replace_context(main).caveats().clone();
             Ok(SharedPlanResult {
-                groups,
-                partial_cause,
-                estimated,
-                downsampled: self.used_downsampled_data(),
-                sampled: self.used_sampling_rates(),
-                sampling_signs: self.sampling_signs(),
-                data_warning: self.data_warning(),
+                groups: groups?,
+                caveats,
             })
         };
-        let context = self.session.context();
         // Requests that allow partial results or truncated traces do not share a plan with those that do not.
         let plan_key = format!(
             "{} {:?} {long_spans:?} {plan:?}",
@@ -163,23 +156,10 @@ impl PromqlSession {
             context.trace_limit()
         );
         let result = tokio::select! {
-            result = self.shared_plans.get_or_execute(plan_key, execute) => result?,
+            result = shared_plans.get_or_execute(plan_key, execute) => result?,
             ended = context.ended() => return Err(ended.into()),
         };
-        if let Some(cause) = &result.partial_cause {
-            context.caveats().mark_partial_with_cause(cause);
-        }
-        if let Some(warning) = &result.data_warning {
-            context.caveats().set_data_warning(warning);
-        }
-        context
-            .caveats()
-            .add_estimate_if(Estimate::Downsampled, result.downsampled);
-        context.caveats().add_estimate_if(Estimate::Sampled, result.sampled);
-        context.caveats().add_sampling_signs(result.sampling_signs);
-        if result.estimated {
-            context.mark_estimated();
-        }
+        context.caveats().include(&result.caveats);
         Ok(result)
     }
 
@@ -345,7 +325,9 @@ impl PromqlSession {
         };
         let (waiting, frequent) = self.session.run_on_pool(choose).await?;
         self.session.context().release(reserved);
-        self.has_folded |= frequent.is_some();
+        if frequent.is_some() {
+            self.caveats().add(CaveatReason::LimitReached, &folding::warning(limit));
+        }
         for (index, fetched) in waiting {
             selected[index] = self.series(fetched, frequent.clone()).await?;
         }
@@ -387,59 +369,30 @@ impl PromqlSession {
             Ok::<_, PromApiError>((value, depends_on_origin))
         });
         let (value, depends_on_origin) = evaluation.await?;
-        self.program_warnings.extend(warnings);
-        self.program_warnings
-            .extend(depends_on_origin.then_some(ORIGIN_WARNING));
+        for warning in warnings.into_iter().chain(depends_on_origin.then_some(ORIGIN_WARNING)) {
+            self.caveats().add(CaveatReason::Interpretation, warning);
+        }
         Ok(value)
     }
 
-    /// The reasons why the results of the programs so far may differ from those of scraped counters.
-    pub(super) fn program_warnings(&self) -> impl Iterator<Item = String> {
-        self.program_warnings.iter().map(|warning| (*warning).to_owned())
+    pub(super) fn caveats(&self) -> &QueryCaveats {
+        self.session.caveats()
     }
 
-    /// The warnings about the labels of the selections so far.
-    pub(super) fn label_warnings(&self) -> Vec<String> {
-        self.label_warnings.messages().into_iter().collect()
-    }
-
-    /// A warning if rare span names were folded so far.
-    pub(super) fn folding_warning(&self) -> Option<String> {
-        self.max_span_names.filter(|_| self.has_folded).map(folding::warning)
-    }
-
-    /// True if spans of a downsampled partition have been counted so far.
-    pub(super) fn used_downsampled_data(&self) -> bool {
-        self.session.context().caveats().has_estimate(Estimate::Downsampled)
-    }
-
-    /// True if spans have been counted by their sampling rate so far.
-    pub(super) fn used_sampling_rates(&self) -> bool {
-        self.session.context().caveats().has_estimate(Estimate::Sampled)
-    }
-
-    /// The warning about data that was not understood.
-    pub(super) fn data_warning(&self) -> Option<String> {
-        self.session.caveats().data_warning().map(str::to_owned)
-    }
-
-    pub(super) fn sampling_signs(&self) -> SamplingSigns {
-        self.session.context().caveats().sampling_signs()
-    }
-
-    /// True if some values so far are estimated from a sample of the message links.
-    pub(super) fn is_estimated(&self) -> bool {
-        self.session.context().is_estimated()
+    /// Adds the caveats about the labels of the selections so far. Call it after the last one, because a label that one
+    /// selection lacks may exist in another.
+    pub(super) fn report_labels(&self) {
+        self.label_warnings.report(self.caveats());
     }
 
     pub(super) fn renderer(&self) -> ResponseRenderer {
         self.session.renderer()
     }
 
-    /// Ends the session after success. Returns true if the result is partial.
-    pub(super) fn finish(self) -> bool {
+    /// Ends the session after success. Returns the caveats of the result.
+    pub(super) fn finish(self) -> QueryCaveats {
         self.session.mark_completed();
-        self.session.is_partial()
+        self.caveats().clone()
     }
 }
 
@@ -501,14 +454,15 @@ mod tests {
             filter: SpanFilter::All,
             shape: QueryShape::ServiceGraph(ServiceGraphQuery::summary()),
         };
+        let [first, second, strict] = sessions.get_disjoint_mut([0, 1, 2]).unwrap();
         // The last two arrive while the first one runs, so with equal keys they would share the next execution.
         let (first, second, strict) = tokio::join!(
-            sessions[0].run_shared_plan(&plan, None),
-            sessions[1].run_shared_plan(&plan, None),
-            sessions[2].run_shared_plan(&plan, None),
+            first.run_shared_plan(&plan, None),
+            second.run_shared_plan(&plan, None),
+            strict.run_shared_plan(&plan, None),
         );
-        assert!(first.unwrap().data_warning.is_some());
-        assert!(second.unwrap().data_warning.is_some());
+        assert!(first.unwrap().caveats.truncated_traces().len() == 1);
+        assert!(second.unwrap().caveats.truncated_traces().len() == 1);
         assert!(strict.is_err_and(|error| error.message.contains("joining a huge trace")));
     }
 }

@@ -6,7 +6,7 @@
 //! the second reuses what storage cached for the first.
 
 use super::error::PromApiError;
-use common_model::span::sampling::SamplingSigns;
+use common_plan::contract::QueryCaveats;
 use common_plan::query::AggregateGroups;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -20,16 +20,7 @@ pub(super) struct SharedPlans(Mutex<HashMap<String, (usize, Arc<SharedPlan>)>>);
 #[derive(Default)]
 pub(super) struct SharedPlanResult {
     pub(super) groups: AggregateGroups,
-    /// The reason why the result is partial, if it is.
-    pub(super) partial_cause: Option<String>,
-    /// True if some values are estimated from a sample.
-    pub(super) estimated: bool,
-    /// True if some values come from a downsampled partition.
-    pub(super) downsampled: bool,
-    /// True if some spans were counted by their sampling rate.
-    pub(super) sampled: bool,
-    pub(super) sampling_signs: SamplingSigns,
-    pub(super) data_warning: Option<String>,
+    pub(super) caveats: QueryCaveats,
 }
 
 /// A plan that one or more requests wait for.

@@ -73,20 +73,24 @@ impl TempoCall {
     /// Waits for a concurrency slot and starts a session. All plans of the session share one deadline and memory
     /// budget.
     pub(super) async fn begin_session(&self, api: &TempoApi) -> Result<TempoSession, TempoApiError> {
-        self.begin_session_with(api, self.query_request()?).await
+        let session = api.runner.begin(self.tenant, None, self.query_request()?).await?;
+        Ok(TempoSession::new(session.truncating(), self.other_tenants.clone()))
     }
 
     /// Like `begin_session`, for queries that return numbers that the caller relies on.
-    pub(super) async fn begin_metrics_session(&self, api: &TempoApi) -> Result<TempoSession, TempoApiError> {
+    pub(super) async fn begin_metrics_session(
+        &self,
+        api: &TempoApi,
+        extrapolates: Option<bool>,
+    ) -> Result<TempoSession, TempoApiError> {
         let request = QueryRequest {
             kind: ResultKind::Numbers,
             ..self.query_request()?
         };
-        self.begin_session_with(api, request).await
-    }
-
-    async fn begin_session_with(&self, api: &TempoApi, request: QueryRequest) -> Result<TempoSession, TempoApiError> {
-        let session = api.runner.begin(self.tenant, None, request).await?.truncating();
+        let mut session = api.runner.begin(self.tenant, None, request).await?.truncating();
+        if extrapolates.is_none() {
+            session.warn_of_sampling();
+        }
         Ok(TempoSession::new(session, self.other_tenants.clone()))
     }
 

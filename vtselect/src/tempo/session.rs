@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use vtselect_runner::query::QuerySession;
+use vtselect_runner::query::checks::ResultContents;
 
 /// The session of a running call. Dropping it cancels its plans.
 pub(super) struct TempoSession {
@@ -72,6 +73,18 @@ impl TempoSession {
         tokio::select! {
             result = collected => result,
             error = self.context().ended() => Err(error),
+        }
+    }
+
+    /// See [`QuerySession::check_counts`].
+    pub(super) async fn check_counts(&self, plan: &QueryPlan) {
+        self.session.check_counts(plan).await;
+    }
+
+    /// See [`QuerySession::explain_result`]. It searches only one tenant, which proves nothing about several.
+    pub(super) async fn explain_result(&self, plan: &QueryPlan, contents: ResultContents) {
+        if self.other_tenants.0.is_empty() {
+            self.session.explain_result(plan, contents).await;
         }
     }
 

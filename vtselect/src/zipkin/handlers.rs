@@ -168,7 +168,7 @@ async fn respond_with_traces(
     single_id: Option<TraceId>,
 ) -> Result<Response, ZipkinApiError> {
     let session = call.begin_session(api).await?;
-    let QueryResult::Traces { mut found, .. } = session.execute(plan).await? else {
+    let QueryResult::Traces { mut found, .. } = session.execute_and_explain(plan).await? else {
         return Err(ZipkinApiError::unexpected());
     };
     if found.is_empty() {

@@ -5,7 +5,7 @@ use super::{
     CostMeter, Estimate, PlanHints, PlanOptions, QueryCaveats, QueryError, QueryMemoryPool, QueryUsage,
     RollupRowCounter, TraceSizeLimit,
 };
-use common_model::span::sampling::{SamplingRules, SamplingWeight};
+use common_model::span::sampling::{SamplingRules, SamplingSigns, SamplingWeight};
 use common_model::span::{Span, weight};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -401,10 +401,26 @@ impl QueryContext {
         self.options.sampling.as_ref()
     }
 
+    /// See [`PlanOptions::unapplied_sampling`]. Returns `None` once a sampled span was reported, because one is enough.
+    pub fn unapplied_sampling_rules(&self) -> Option<&SamplingRules> {
+        let rules = self.options.unapplied_sampling.as_ref()?;
+        let is_reported = self
+            .caveats()
+            .sampling_signs()
+            .contains(SamplingSigns::NOT_EXTRAPOLATED);
+        (!is_reported && !self.extrapolates()).then_some(rules)
+    }
+
     /// Returns the sampling weight of `span` in this query, without counting it.
     pub fn sampling_weight(&self, span: &Span) -> SamplingWeight {
-        self.sampling_rules()
-            .map_or(SamplingWeight::ONE, |rules| rules.weigh(span))
+        match (self.sampling_rules(), self.unapplied_sampling_rules()) {
+            (Some(rules), _) => rules.weigh(span),
+            (None, Some(rules)) if rules.weigh(span).weight > 1 => SamplingWeight {
+                weight: 1,
+                signs: SamplingSigns::NOT_EXTRAPOLATED,
+            },
+            (None, _) => SamplingWeight::ONE,
+        }
     }
 
     /// Returns the number of times that this query counts `span`, and adds the caveats that apply.

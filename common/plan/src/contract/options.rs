@@ -13,6 +13,8 @@ pub struct PlanOptions {
     /// If set, stores also count each span by its sampling weight under these rules, wherever they apply the weights
     /// of downsampling.
     pub sampling: Option<SamplingRules>,
+    /// If set in place of `sampling`, stores report whether these rules would have changed an aggregate.
+    pub unapplied_sampling: Option<SamplingRules>,
     /// The caller runs a release that ignores span weights and would count every span as one.
     pub weights_forbidden: bool,
     /// If set, a trace above this limit, or too large for the query's memory, does not fail the plan. A store returns

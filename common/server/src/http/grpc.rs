@@ -36,6 +36,13 @@ impl GrpcServices {
         self
     }
 
+    /// Changes the routes of the services so far, for example to add middleware.
+    #[must_use]
+    pub fn map_routes(mut self, change: impl FnOnce(Router) -> Router) -> Self {
+        self.routes = change(self.routes.into_axum_router()).into();
+        self
+    }
+
     /// Returns the routes of the services and of the health service, which reports them as serving while the process
     /// is.
     pub async fn into_router(self, lifecycle: &ServerLifecycle) -> Router {

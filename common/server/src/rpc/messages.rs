@@ -40,6 +40,7 @@ pub fn query_to_proto(
         counts_rows: context.counts_rows(),
         extrapolates: context.extrapolates(),
         sampling: context.sampling_rules().map(sampling_to_proto),
+        unapplied_sampling: context.unapplied_sampling_rules().map(sampling_to_proto),
         first_version: context.first_version().unwrap_or_default(),
         partial_allowed: context.is_partial_allowed(),
         picks_exemplars: context.picks_exemplars(),
@@ -78,10 +79,17 @@ pub fn query_from_proto(
         memory.clone(),
     );
     context.init_first_version(request.first_version);
+    // The numbers of a select node must not change while its storage nodes are upgraded.
+    let legacy_sampling = || {
+        request
+            .extrapolates
+            .then(|| SamplingRules::new(SamplingSettings::legacy()))
+    };
     let options = PlanOptions {
         partial_allowed: request.partial_allowed,
         for_erasure: request.for_erasure,
-        sampling: sampling_from_proto(request)?.map(SamplingRules::new),
+        sampling: sampling_from_proto(request.sampling.as_ref())?.or_else(legacy_sampling),
+        unapplied_sampling: sampling_from_proto(request.unapplied_sampling.as_ref())?,
         weights_forbidden: schema < WireSchema::V3,
         trace_limit: request.trace_limit.map(|limit| TraceSizeLimit {
             spans: usize::try_from(limit.spans).unwrap_or(usize::MAX),
@@ -112,18 +120,16 @@ fn sampling_to_proto(rules: &SamplingRules) -> proto::SamplingSettings {
     }
 }
 
-fn sampling_from_proto(request: &QueryRequest) -> Result<Option<SamplingSettings>, QueryError> {
-    let Some(settings) = &request.sampling else {
-        // The numbers of a select node must not change while its storage nodes are upgraded.
-        return Ok(request.extrapolates.then(SamplingSettings::legacy));
-    };
+fn sampling_from_proto(settings: Option<&proto::SamplingSettings>) -> Result<Option<SamplingRules>, QueryError> {
+    let Some(settings) = settings else { return Ok(None) };
     let sources = settings.sources.iter().map(|source| source.parse::<SamplingSource>());
     let sources = sources.collect::<Result<Vec<_>, _>>().map_err(|error| {
         QueryError::Invalid(format!(
             "this storage node cannot apply --search.samplingSources: {error}"
         ))
     })?;
-    Ok(Some(SamplingSettings::new(sources, Some(settings.max_weight))))
+    let settings = SamplingSettings::new(sources, Some(settings.max_weight));
+    Ok(Some(SamplingRules::new(settings)))
 }
 
 /// Converts an extent to its message, which the protobuf files call `Scope`.

@@ -3,6 +3,7 @@
 //! [`QueryLanguage`] only guesses the language of a rejected query.
 
 mod admission;
+pub mod checks;
 pub mod cluster;
 pub mod differences;
 mod downsampling_client;

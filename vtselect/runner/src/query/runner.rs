@@ -12,7 +12,7 @@ use common_model::span::sampling::SamplingRules;
 use common_plan::contract::{
     PlanHints, PlanOptions, QueryCaveats, QueryContext, QueryError, QueryMemoryPool, QueryWaitReason, SpanSource,
 };
-use common_plan::query::{QueryPlan, QueryResult};
+use common_plan::query::{QueryPlan, QueryResult, QueryShape};
 use common_plan::schedule::QueryThreadPool;
 use common_server::running_queries::{QueryCaller, RunningQueries};
 use common_server::tenancy::TenantLimiter;
@@ -241,7 +241,10 @@ impl QueryRunner {
         plan: QueryPlan,
         hints: PlanHints,
     ) -> Result<QueryRunOutput, QueryError> {
-        let result = session.execute_with_hints(plan, hints).await?;
+        let result = match plan.shape {
+            QueryShape::Search { .. } | QueryShape::Summaries(_) => session.execute_and_explain(plan).await?,
+            _ => session.execute_with_hints(plan, hints).await?,
+        };
         session.mark_completed();
         Ok(QueryRunOutput {
             result,

@@ -93,6 +93,16 @@ impl QuerySession {
         }
     }
 
+    /// Makes later counts that do not extrapolate add a caveat if they include sampled spans.
+    pub fn warn_of_sampling(&mut self) {
+        if !self.ignores_sampling {
+            self.context = self.context.with_options(PlanOptions {
+                unapplied_sampling: Some(self.sampling_rules.clone()),
+                ..self.context.options()
+            });
+        }
+    }
+
     fn extrapolating_context(&self) -> QueryContext {
         self.context.with_options(PlanOptions {
             sampling: Some(self.sampling_rules.clone()),
@@ -183,7 +193,11 @@ impl QuerySession {
         self.stream_in(self.extrapolating_context().child(), plan).await
     }
 
-    async fn stream_in(&self, context: QueryContext, plan: QueryPlan) -> Result<QueryResultStream, QueryError> {
+    pub(super) async fn stream_in(
+        &self,
+        context: QueryContext,
+        plan: QueryPlan,
+    ) -> Result<QueryResultStream, QueryError> {
         let parts = match self.complete_genai_columns(plan).await {
             Ok(plan) => self.source.query(plan, context).await,
             Err(error) => Err(error),

@@ -12,7 +12,7 @@ use common_plan::query::QueryPlan;
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::{TenantError, tenant_from_headers};
 use std::convert::Infallible;
-use vtselect_runner::http::{JSON_CONTENT_TYPE, ResponseWriter, UrlParams, mark_partial, partial_warning};
+use vtselect_runner::http::{JSON_CONTENT_TYPE, ResponseWriter, UrlParams, mark_partial, request_caveats};
 use vtselect_runner::query::{QueryRequest, QueryRunOutput, QuerySession, ResultKind};
 
 /// The parameters, caller and tenant of a Jaeger API request.
@@ -89,7 +89,8 @@ impl JaegerApiCall {
         partial: bool,
         write_data: impl FnOnce(&mut ResponseWriter) -> Result<(), QueryError>,
     ) -> Result<Response, JaegerApiError> {
-        let warning = partial.then(partial_warning);
+        // Clients treat `errors` as a failure, so the other caveats are only in the headers.
+        let warning = request_caveats().partial_warning();
         self.respond_with_json(api, partial, |out| {
             if self.pretty() {
                 out.pretty_print(INDENT);

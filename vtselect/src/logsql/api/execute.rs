@@ -39,6 +39,8 @@ impl LogsqlApi {
             .truncating();
         if request.extrapolates {
             session.extrapolate();
+        } else if request.args.get("extrapolate").is_none() {
+            session.warn_of_sampling();
         }
         if let Some(warning) = request.args.switch_warning() {
             session.caveats().add(CaveatReason::NoEffect, &warning);

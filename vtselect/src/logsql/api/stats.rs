@@ -172,7 +172,7 @@ fn render_vector(
         item.push_str("]}");
         out.append(item.as_bytes())
     })?;
-    Ok(out.append(b"}}")?)
+    Ok(out.append(response_suffix(engine).as_bytes())?)
 }
 
 fn render_matrix(
@@ -197,7 +197,7 @@ fn render_matrix(
         points.sort_by_key(|(time, _)| *time);
         out.append(series_json(&metric, &points).as_bytes())
     })?;
-    Ok(out.append(b"}}")?)
+    Ok(out.append(response_suffix(engine).as_bytes())?)
 }
 
 fn series_json(metric: &str, points: &[(i64, ArcStr)]) -> String {
@@ -221,4 +221,12 @@ fn missing_time_error() -> ExecError {
 fn response_prefix(result_type: &str, partial: bool) -> String {
     let partial = if partial { "\"isPartial\":true," } else { "" };
     format!("{{\"status\":\"success\",{partial}\"data\":{{\"resultType\":\"{result_type}\",\"result\":")
+}
+
+fn response_suffix(engine: &LogsqlEngine) -> String {
+    let warnings = engine.limits().caveats().messages();
+    if warnings.is_empty() {
+        return "}}".to_owned();
+    }
+    format!("}},\"warnings\":{}}}", serde_json::Value::from(warnings))
 }

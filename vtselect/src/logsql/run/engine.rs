@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::runtime::Handle;
+use vtselect_runner::query::checks::ResultContents;
 
 use super::{ExplainReport, PlanRun};
 use vtselect_logsql::ast::{LogsqlFilter, LogsqlQuery, Pipe};
@@ -140,6 +141,10 @@ impl LogsqlEngine {
         if planned.counts_rows() || matches!(consumer, RowConsumer::OuterPipes) {
             planned.add_weights(self.limits().sampling_rules())?;
         }
+        // This comes first, because a large response sends its headers before the query ends.
+        if planned.counts_rows() || matches!(planned.source, PipelineSource::Stats(_)) {
+            self.wait(self.session().check_counts(&planned.plan))?;
+        }
         // The subqueries of pipes such as `union` inherit this hint, because their rows are counted too.
         let engine = self.with_hints(PlanHints {
             counts_rows: self.hints.counts_rows || planned.counts_rows(),
@@ -206,13 +211,18 @@ impl LogsqlEngine {
     ) -> Result<(), ExecError> {
         let started = Instant::now();
         let mut stats = ScanStats::default();
+        let mut contents = ResultContents::Empty;
         let mut parts = self.wait(self.inner.session.stream_with_hints(plan.clone(), self.hints))??;
         while let Some(part) = self.wait(parts.next())? {
             let part = part?;
             add_stats(&mut stats, &part);
+            contents = contents.max(ResultContents::from_result(&plan, &part));
             if visit(part)? == RowDemand::Enough {
                 break;
             }
+        }
+        if annotations.is_user_query {
+            self.wait(self.session().explain_result(&plan, contents))?;
         }
         self.inner.report.lock().runs.push(PlanRun {
             plan,
@@ -270,6 +280,8 @@ pub type SpanCallback<'a> = dyn FnMut(Vec<Span>) -> Result<RowDemand, ExecError>
 pub(super) struct PlanAnnotations {
     pub residual: Option<String>,
     pub pipes: Vec<String>,
+    /// False for the lookups that a pipe makes by itself.
+    pub is_user_query: bool,
 }
 
 /// Feeds the result of a planned query into its pipeline.
@@ -304,6 +316,7 @@ impl PipelineInput<'_> {
         PlanAnnotations {
             residual: self.planned.residual.as_ref().map(LogsqlFilter::to_string),
             pipes: self.planned.pipes.iter().map(Pipe::to_string).collect(),
+            is_user_query: true,
         }
     }
 

@@ -15,22 +15,24 @@ use crate::prometheus::selection::{KeptLabels, MetricSelection, SelectionWindowF
 use crate::prometheus::selector::{MatchedMetric, resolve_match_param, series_name};
 use crate::prometheus::series::label_value;
 use crate::prometheus::session::PromqlSession;
-use crate::prometheus::warnings::match_param_warnings;
+use crate::prometheus::warnings::check_match_param;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use common_model::time::UnixNanos;
+use common_plan::contract::QueryCaveats;
 use promql_parser::parser::Expr;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use vtselect_runner::http::{ResponseRenderer, json};
+use vtselect_runner::http::{ResponseRenderer, json, track_caveats};
 use vtselect_runner::query::windows::SlidingWindows;
 
 /// Length of the time range if a request has no `start`: one hour.
 const DEFAULT_RANGE_NANOS: u64 = 3_600_000_000_000;
 
-/// Resolves the `match[]` parameters to metrics and their matchers. Also returns the warnings about them.
-fn parse_match_params(request: &PromApiRequest) -> Result<(Vec<MatchedMetric>, Vec<String>), PromApiError> {
-    let mut warnings = Vec::new();
+/// Resolves the `match[]` parameters to metrics and their matchers. Also returns their caveats.
+fn parse_match_params(request: &PromApiRequest) -> Result<(Vec<MatchedMetric>, QueryCaveats), PromApiError> {
+    let caveats = QueryCaveats::default();
+    track_caveats(&caveats);
     let mut found = Vec::new();
     for text in request.params.all("match[]") {
         let Expr::VectorSelector(selector) = parse_query(text)? else {
@@ -39,9 +41,9 @@ fn parse_match_params(request: &PromApiRequest) -> Result<(Vec<MatchedMetric>, V
             )));
         };
         found.extend(resolve_match_param(&selector)?);
-        warnings.extend(match_param_warnings(&selector));
+        check_match_param(&selector, &caveats);
     }
-    Ok((found, warnings))
+    Ok((found, caveats))
 }
 
 /// Returns the time range of a request as a single window.
@@ -74,7 +76,7 @@ pub(in crate::prometheus) async fn series(
     if !request.params.has("match[]") {
         return Err(PromApiError::bad_request("no match[] parameter provided"));
     }
-    let (matched, mut warnings) = parse_match_params(&request)?;
+    let (matched, caveats) = parse_match_params(&request)?;
     let windows = request_window(&request)?;
     let limit = request.limit()?;
     let mut session = PromqlSession::begin(&api, &request).await?;
@@ -86,10 +88,10 @@ pub(in crate::prometheus) async fn series(
             .await?;
         found.extend(series.into_iter().map(|series| series.labels));
     }
-    warnings.extend(session.label_warnings());
+    session.report_labels();
     let renderer = session.renderer();
-    let partial = session.finish();
-    let response = render_success(renderer, &warnings, partial, move |out| {
+    caveats.include(&session.finish());
+    let response = render_success(renderer, &caveats, move |out| {
         out.array(found.iter().take(limit), |out, labels| {
             write_labels(out.buffer(), labels);
             Ok(())
@@ -104,7 +106,7 @@ pub(in crate::prometheus) async fn labels(
     State(api): State<Arc<PrometheusApi>>,
     request: PromApiRequest,
 ) -> Result<Response, PromApiError> {
-    let (mut matched, mut warnings) = parse_match_params(&request)?;
+    let (mut matched, caveats) = parse_match_params(&request)?;
     let windows = request_window(&request)?;
     let limit = request.limit()?;
     if !request.params.has("match[]") {
@@ -128,10 +130,10 @@ pub(in crate::prometheus) async fn labels(
         };
         names.extend(attributes.iter().flat_map(|attributes| label_names(metric, attributes)));
     }
-    warnings.extend(session.label_warnings());
+    session.report_labels();
     let renderer = session.renderer();
-    let partial = session.finish();
-    string_list_response(renderer, &warnings, partial, names, limit).await
+    caveats.include(&session.finish());
+    string_list_response(renderer, &caveats, names, limit).await
 }
 
 fn label_names(metric: &SpanMetricDef, attributes: &AttributeLabels) -> Vec<String> {
@@ -150,7 +152,7 @@ pub(in crate::prometheus) async fn label_values(
     Path(name): Path<String>,
     request: PromApiRequest,
 ) -> Result<Response, PromApiError> {
-    let (mut matched, mut warnings) = parse_match_params(&request)?;
+    let (mut matched, caveats) = parse_match_params(&request)?;
     let windows = request_window(&request)?;
     let limit = request.limit()?;
     if name == NAME_LABEL {
@@ -163,7 +165,7 @@ pub(in crate::prometheus) async fn label_values(
             listed_metrics().map(|metric| metric.name.to_owned()).collect()
         };
         let renderer = api.runner.renderer(request.tenant);
-        return string_list_response(renderer, &warnings, false, names, limit).await;
+        return string_list_response(renderer, &caveats, names, limit).await;
     }
     if name == BUCKET_LABEL && !request.params.has("match[]") {
         let bounds = advertised_metrics()
@@ -172,7 +174,7 @@ pub(in crate::prometheus) async fn label_values(
             .map(str::to_owned)
             .collect();
         let renderer = api.runner.renderer(request.tenant);
-        return string_list_response(renderer, &warnings, false, bounds, limit).await;
+        return string_list_response(renderer, &caveats, bounds, limit).await;
     }
     if !request.params.has("match[]") {
         // One metric per family is enough to find all values.
@@ -198,10 +200,10 @@ pub(in crate::prometheus) async fn label_values(
         values.extend(found.iter().map(|series| label_value(&series.labels, &name).to_owned()));
     }
     values.remove("");
-    warnings.extend(session.label_warnings());
+    session.report_labels();
     let renderer = session.renderer();
-    let partial = session.finish();
-    string_list_response(renderer, &warnings, partial, values, limit).await
+    caveats.include(&session.finish());
+    string_list_response(renderer, &caveats, values, limit).await
 }
 
 /// Drops metrics that have the same values of `label` as an earlier one. These are metrics of the same family with the
@@ -228,12 +230,11 @@ fn dedup_metrics(matched: Vec<MatchedMetric>, label: &str) -> Vec<MatchedMetric>
 
 async fn string_list_response(
     renderer: ResponseRenderer,
-    warnings: &[String],
-    partial: bool,
+    caveats: &QueryCaveats,
     strings: BTreeSet<String>,
     limit: usize,
 ) -> Result<Response, PromApiError> {
-    let response = render_success(renderer, warnings, partial, move |out| {
+    let response = render_success(renderer, caveats, move |out| {
         out.array(strings.iter().take(limit), |out, text| {
             json::string(out.buffer(), text);
             Ok(())

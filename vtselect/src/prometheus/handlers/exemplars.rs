@@ -10,7 +10,7 @@ use crate::prometheus::request::PromApiRequest;
 use crate::prometheus::response::{render_success, write_array, write_labels, write_number};
 use crate::prometheus::selection::{KeptLabels, MetricSelection};
 use crate::prometheus::session::PromqlSession;
-use crate::prometheus::warnings::query_warnings;
+use crate::prometheus::warnings::check_query;
 use axum::extract::State;
 use axum::response::Response;
 use common_model::time::UnixNanos;
@@ -59,11 +59,11 @@ pub(in crate::prometheus) async fn exemplars(
             }
         }
     }
-    let mut warnings = session.label_warnings();
-    warnings.extend(query_warnings(&query));
+    check_query(&query, session.caveats());
+    session.report_labels();
     let renderer = session.renderer();
-    let partial = session.finish();
-    let response = render_success(renderer, &warnings, partial, move |out| {
+    let caveats = session.finish();
+    let response = render_success(renderer, &caveats, move |out| {
         out.array(&found, |out, (series, spans)| {
             let out = out.buffer();
             out.extend_from_slice(b"{\"seriesLabels\":");

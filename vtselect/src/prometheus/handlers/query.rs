@@ -9,14 +9,14 @@ use crate::prometheus::parser::parse_query;
 use crate::prometheus::request::PromApiRequest;
 use crate::prometheus::response::{render_success, write_instant_result, write_range_result};
 use crate::prometheus::session::PromqlSession;
-use crate::prometheus::warnings::query_warnings;
+use crate::prometheus::warnings::check_query;
 use axum::extract::State;
 use axum::response::Response;
 use common_model::time::UnixNanos;
-use common_plan::contract::QueryError;
+use common_plan::contract::{CaveatReason, QueryError};
 use std::sync::Arc;
 use std::time::Duration;
-use vtselect_runner::http::{ESTIMATED_WARNING, ResponseWriter, SAMPLED_WARNING};
+use vtselect_runner::http::ResponseWriter;
 
 /// How far a selector without a range looks back, unless `lookback_delta` overrides it. The nodes of a service graph
 /// are queried with such selectors.
@@ -24,9 +24,6 @@ const DEFAULT_LOOKBACK: Duration = Duration::from_secs(3_600);
 
 /// Maximum number of steps after the first point of a range query, as in Prometheus.
 const MAX_RANGE_STEPS: u64 = 11_000;
-
-const TOO_MANY_LINKS_WARNING: &str = "the number of message links exceeds --search.maxLinks: values for the busiest services are estimated. A small \
-    --search.maxMemoryPerQuery lowers that limit";
 
 /// Evaluates an instant query. The time defaults to now.
 pub(in crate::prometheus) async fn query(
@@ -107,21 +104,14 @@ async fn run_query(
     if let PromqlValue::Vector(series) = &mut value {
         series.truncate(limit);
     }
-    let warning = future_time_warning(&steps).or(session.is_estimated().then_some(TOO_MANY_LINKS_WARNING));
-    let warnings = warning
-        .into_iter()
-        .chain(session.used_downsampled_data().then_some(ESTIMATED_WARNING))
-        .chain(session.used_sampling_rates().then_some(SAMPLED_WARNING))
-        .map(str::to_owned)
-        .chain(session.sampling_signs().warning())
-        .chain(session.data_warning())
-        .chain(query_warnings(&query))
-        .chain(session.label_warnings())
-        .chain(session.folding_warning());
-    let mut warnings: Vec<String> = warnings.chain(session.program_warnings()).collect();
+    if let Some(warning) = future_time_warning(&steps) {
+        session.caveats().add(CaveatReason::NoEffect, warning);
+    }
+    check_query(&query, session.caveats());
+    session.report_labels();
     // This comes last, because the older spans that it reads must not cause warnings about labels.
-    warnings.extend(missed_spans.warning(&mut session).await);
+    missed_spans.run(&mut session).await;
     let renderer = session.renderer();
-    let partial = session.finish();
-    Ok(render_success(renderer, &warnings, partial, move |out| write(out, value, &steps)).await?)
+    let caveats = session.finish();
+    Ok(render_success(renderer, &caveats, move |out| write(out, value, &steps)).await?)
 }

@@ -29,7 +29,7 @@ pub(in crate::prometheus) async fn metadata(request: PromApiRequest) -> Result<R
             metrics.entry(name).or_insert((kind, metric.help));
         }
     }
-    Ok(success(false, |out| {
+    Ok(success(|out| {
         out.push(b'{');
         for (index, (name, (kind, help))) in metrics.into_iter().take(limit).enumerate() {
             if index > 0 {
@@ -48,17 +48,17 @@ pub(in crate::prometheus) async fn metadata(request: PromApiRequest) -> Result<R
 
 /// Always returns an empty list: rules are evaluated by external tools that query this API.
 pub(in crate::prometheus) async fn rules() -> Response {
-    success(false, |out| out.extend_from_slice(b"{\"groups\":[]}"))
+    success(|out| out.extend_from_slice(b"{\"groups\":[]}"))
 }
 
 pub(in crate::prometheus) async fn alerts() -> Response {
-    success(false, |out| out.extend_from_slice(b"{\"alerts\":[]}"))
+    success(|out| out.extend_from_slice(b"{\"alerts\":[]}"))
 }
 
 /// Pretty-prints a query.
 pub(in crate::prometheus) async fn format_query(request: PromApiRequest) -> Result<Response, PromApiError> {
     let text = prettify_query(request.required("query")?)?;
-    Ok(success(false, |out| json::string(out, &text)))
+    Ok(success(|out| json::string(out, &text)))
 }
 
 /// For clients that check the data source before they send queries. It does not check storage, which is the job of the
@@ -68,7 +68,7 @@ pub(in crate::prometheus) async fn healthy() -> &'static str {
 }
 
 pub(in crate::prometheus) async fn build_info() -> Response {
-    success(false, |out| {
+    success(|out| {
         out.extend_from_slice(b"{\"version\":");
         json::string(out, env!("CARGO_PKG_VERSION"));
         out.extend_from_slice(b",\"application\":\"vt\"}");

@@ -23,7 +23,7 @@ use crate::prometheus::program::PromqlProgram;
 use crate::prometheus::session::PromqlSession;
 use common_base::reload::HotReloaded;
 use common_model::time::UnixNanos;
-use common_plan::contract::SharedSamplingSigns;
+use common_plan::contract::{Estimate, QueryCaveats};
 use common_server::running_queries::QueryCaller;
 use metrics::counter;
 use std::collections::BTreeMap;
@@ -61,7 +61,7 @@ pub(super) struct RemoteWriteProducer {
     /// The gauge series of the last written interval.
     gauges: ActiveGauges,
     /// Samples cannot carry a warning, so each one is logged once.
-    logged_sampling_signs: SharedSamplingSigns,
+    logged_caveats: QueryCaveats,
 }
 
 impl RemoteWriteProducer {
@@ -86,7 +86,7 @@ impl RemoteWriteProducer {
             queue,
             totals: CounterTotals::default(),
             gauges: ActiveGauges::default(),
-            logged_sampling_signs: SharedSamplingSigns::default(),
+            logged_caveats: QueryCaveats::default(),
         })
     }
 
@@ -382,12 +382,12 @@ impl RemoteWriteProducer {
                 session.count_long_spans_at_end(counting);
             }
             let value = session.run_program(program, steps).await?;
-            let is_estimated = session.is_estimated();
-            let signs = session.sampling_signs();
+            let is_estimated = session.caveats().has_estimate(Estimate::SampledLinks);
+            let signs = session.caveats().sampling_signs();
             if let Some(warning) = signs.warning()
-                && !self.logged_sampling_signs.get().contains(signs)
+                && !self.logged_caveats.sampling_signs().contains(signs)
             {
-                self.logged_sampling_signs.add(signs);
+                self.logged_caveats.add_sampling_signs(signs);
                 tracing::warn!(rule = %rule.name, "remote write: {warning}");
             }
             for (trace, spans) in session.query_session().caveats().truncated_traces() {

@@ -1,7 +1,10 @@
 //! Tests with queries from existing Prometheus dashboards, alerts and query editors.
 
 use super::*;
-use crate::prometheus::response::success;
+use crate::prometheus::response::render_success;
+use common_plan::contract::{QueryCaveats, QueryContext};
+use common_plan::schedule::QueryThreadPool;
+use vtselect_runner::http::ResponseRenderer;
 
 #[tokio::test]
 async fn legacy_collector_names_return_the_same_values() {
@@ -194,7 +197,14 @@ async fn health_and_format_query_endpoints() {
 #[tokio::test]
 async fn partial_responses_have_a_warning_and_is_partial() {
     for partial in [false, true] {
-        let body = success(partial, |out| out.extend_from_slice(b"[]")).into_body();
+        let caveats = QueryCaveats::default();
+        if partial {
+            caveats.mark_partial();
+        }
+        let pool = QueryThreadPool::new("test", 1).unwrap();
+        let renderer = ResponseRenderer::new(pool.into(), Default::default(), QueryContext::unlimited());
+        let response = render_success(renderer, &caveats, |out| out.append(b"[]")).await;
+        let body = response.unwrap().into_body();
         let response: Value = serde_json::from_slice(&to_bytes(body, usize::MAX).await.unwrap()).unwrap();
         assert_eq!(response["isPartial"].as_bool(), partial.then_some(true));
         assert_eq!(response["warnings"].as_array().map(Vec::len), partial.then_some(1));

@@ -7,6 +7,7 @@ use crate::prometheus::label::{
 };
 use crate::prometheus::metric::{BUCKET_LABEL, NAME_LABEL, SpanMetricFamily};
 use crate::prometheus::selection::MetricSelection;
+use common_plan::contract::{CaveatReason, QueryCaveats};
 use promql_parser::label::Matcher;
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
@@ -62,13 +63,13 @@ impl LabelWarnings {
         }
     }
 
-    pub(in crate::prometheus) fn messages(&self) -> BTreeSet<String> {
-        self.missing
-            .values()
-            .flatten()
-            .chain(&self.fallbacks)
-            .cloned()
-            .collect()
+    pub(in crate::prometheus) fn report(&self, caveats: &QueryCaveats) {
+        for warning in self.missing.values().flatten() {
+            caveats.add(CaveatReason::NoEffect, warning);
+        }
+        for warning in &self.fallbacks {
+            caveats.add(CaveatReason::Interpretation, warning);
+        }
     }
 }
 

@@ -11,9 +11,9 @@ pub(super) use labels::LabelWarnings;
 
 use super::label::sanitize_name;
 use super::selector::{alternatives, has_name, histogram_series, resolve_alternative, resolve_match_param};
+use common_plan::contract::{CaveatReason, QueryCaveats};
 use promql_parser::parser::token::{T_COUNT, T_GROUP};
 use promql_parser::parser::{Expr, VectorSelector};
-use std::collections::BTreeSet;
 
 /// Bounds the time to find a similar name.
 const MAX_COMPARED_CHARS: usize = 100;
@@ -29,14 +29,13 @@ enum SelectorUse {
     Discovery,
 }
 
-/// Returns the warnings about all selectors of a query.
-pub(super) fn query_warnings(query: &Expr) -> BTreeSet<String> {
-    let mut warnings = BTreeSet::new();
+/// Adds the caveats of all selectors of a query.
+pub(super) fn check_query(query: &Expr, caveats: &QueryCaveats) {
     let mut pending = vec![(query, SelectorUse::Values)];
     while let Some((expr, usage)) = pending.pop() {
         match expr {
-            Expr::VectorSelector(selector) => warnings.extend(selector_warnings(selector, usage)),
-            Expr::MatrixSelector(range) => warnings.extend(selector_warnings(&range.vs, usage)),
+            Expr::VectorSelector(selector) => check_selector(selector, usage, caveats),
+            Expr::MatrixSelector(range) => check_selector(&range.vs, usage, caveats),
             Expr::Paren(inner) => pending.push((&*inner.expr, usage)),
             Expr::Unary(unary) => pending.push((&*unary.expr, usage)),
             Expr::Subquery(subquery) => pending.push((&*subquery.expr, usage)),
@@ -57,51 +56,59 @@ pub(super) fn query_warnings(query: &Expr) -> BTreeSet<String> {
             Expr::NumberLiteral(_) | Expr::StringLiteral(_) | Expr::Extension(_) => {}
         }
     }
-    warnings
 }
 
-/// Returns the warnings about a `match[]` selector.
-pub(super) fn match_param_warnings(selector: &VectorSelector) -> Vec<String> {
+/// Adds the caveats of a `match[]` selector.
+pub(super) fn check_match_param(selector: &VectorSelector, caveats: &QueryCaveats) {
     if has_name(selector) {
-        return selector_warnings(selector, SelectorUse::Discovery);
+        return check_selector(selector, SelectorUse::Discovery, caveats);
     }
     let matched = resolve_match_param(selector).unwrap_or_default();
     if matched.is_empty() {
-        return vec![format!(
+        let warning = format!(
             "no span metric has all labels of {selector}: add a metric name, such as traces_spanmetrics_calls_total"
-        )];
+        );
+        return caveats.add(CaveatReason::NoEffect, &warning);
     }
     let metrics: Vec<_> = matched.iter().map(|(metric, _)| *metric).collect();
-    let alternatives = alternatives(selector).into_iter();
-    alternatives
-        .filter_map(|list| matchers::check(&metrics, &list))
-        .collect()
+    for list in alternatives(selector) {
+        if let Some(warning) = matchers::check(&metrics, &list) {
+            caveats.add(CaveatReason::NoEffect, &warning);
+        }
+    }
 }
 
-fn selector_warnings(selector: &VectorSelector, usage: SelectorUse) -> Vec<String> {
+fn check_selector(selector: &VectorSelector, usage: SelectorUse, caveats: &QueryCaveats) {
     let histogram = match usage {
         SelectorUse::Values => None,
         SelectorUse::Quantile => histogram_series(selector, "_bucket"),
         SelectorUse::Histogram | SelectorUse::Discovery => histogram_series(selector, "_count"),
     };
-    let mut warnings = Vec::new();
+    let add = |reason, warning: Option<String>| {
+        if let Some(warning) = warning {
+            caveats.add(reason, &warning);
+        }
+    };
     for list in alternatives(histogram.as_ref().unwrap_or(selector)) {
         let resolved = resolve_alternative(&list);
         if resolved.is_empty() {
-            warnings.push(names::unknown_name(&list));
+            caveats.add(CaveatReason::NoEffect, &names::unknown_name(&list));
             continue;
         }
-        warnings.extend(resolved.iter().filter_map(|(_, name)| names::check_ambiguity(name)));
+        for (_, name) in &resolved {
+            add(CaveatReason::Interpretation, names::check_ambiguity(name));
+        }
         let metrics: Vec<_> = resolved.iter().map(|(metric, _)| *metric).collect();
         if usage != SelectorUse::Discovery {
-            warnings.extend(names::check_units(&metrics));
+            add(CaveatReason::Interpretation, names::check_units(&metrics));
         }
         match matchers::check(&metrics, &list) {
-            None if usage == SelectorUse::Quantile => warnings.extend(matchers::check_quantile(&metrics, &list)),
-            warning => warnings.extend(warning),
+            None if usage == SelectorUse::Quantile => {
+                add(CaveatReason::NoEffect, matchers::check_quantile(&metrics, &list))
+            }
+            warning => add(CaveatReason::NoEffect, warning),
         }
     }
-    warnings
 }
 
 /// Returns the candidate that shares the most pairs of letters with `text`. Unlike an edit distance, this also finds

@@ -18,10 +18,9 @@ use crate::tempo::request::TempoCall;
 use crate::tempo::response::TempoQueryProgress;
 use crate::tempo::session::TempoSession;
 use common_model::ids::TenantId;
-use common_plan::contract::{CaveatReason, Estimate, QueryContext, QueryError};
+use common_plan::contract::{CaveatReason, QueryContext, QueryError};
 use common_plan::query::ScanStats;
 use common_plan::schedule::maybe_yield;
-use vtselect_runner::http::ESTIMATED_WARNING;
 use vtselect_traceql::ast::{MetricsExpr, MetricsFunction, TraceQlBody, TraceQlQuery};
 
 /// The result of a metrics query.
@@ -61,7 +60,7 @@ pub(super) async fn begin_metrics_query(
     kind: MetricsQueryKind,
 ) -> Result<(TempoMetricsRequest, TempoSession), TempoApiError> {
     let request = TempoMetricsRequest::new(call, kind)?;
-    let session = call.begin_metrics_session(api).await?;
+    let session = call.begin_metrics_session(api, request.extrapolates).await?;
     if let Some(warning) = &request.hint_warning {
         session.context().caveats().add(CaveatReason::NoEffect, warning);
     }
@@ -73,7 +72,7 @@ pub(super) async fn begin_metrics_query(
     let TraceQlBody::Metrics(metrics) = resolved.body else {
         return Err(TempoApiError::unexpected());
     };
-    let session = session.with_extrapolation(request.extrapolates);
+    let session = session.with_extrapolation(request.extrapolates == Some(true));
     Ok((TempoMetricsRequest { metrics, ..request }, session))
 }
 
@@ -146,22 +145,28 @@ impl MetricsQueryResult {
     }
 
     fn status(&self) -> (PartialStatus, String) {
-        let warning = self.context.caveats().partial_warning().filter(|_| self.partial);
-        let truncation = self
-            .is_truncated
-            .then_some("the result is truncated: raise maxSeries to get more series");
-        let missing = warning.as_deref().or(truncation);
+        let caveats = self.context.caveats();
+        if self.is_truncated {
+            caveats.add(
+                CaveatReason::LimitReached,
+                "the result is truncated: raise maxSeries to get more series",
+            );
+        }
         // An estimated result is still complete. `PARTIAL` would tell clients that data is missing.
-        let status = missing.map_or(PartialStatus::Complete, |_| PartialStatus::Partial);
-        let estimated = self
-            .context
-            .caveats()
-            .has_estimate(Estimate::Downsampled)
-            .then_some(ESTIMATED_WARNING);
-        let sampling = self.context.caveats().sampling_signs().warning();
-        let messages = missing.into_iter().chain(estimated).chain(sampling.as_deref());
-        let messages = messages.chain(self.context.caveats().data_warning());
-        (status, Vec::from_iter(messages).join("; "))
+        let status = if self.partial || self.is_truncated {
+            PartialStatus::Partial
+        } else {
+            PartialStatus::Complete
+        };
+        // Only a query that asks for it is extrapolated, so that needs no message.
+        let unexpected = caveats
+            .list()
+            .into_iter()
+            .filter(|caveat| caveat.reason != CaveatReason::Sampled);
+        (
+            status,
+            Vec::from_iter(unexpected.map(|caveat| caveat.message)).join("; "),
+        )
     }
 
     /// Builds the response to a range query, with one value per interval.

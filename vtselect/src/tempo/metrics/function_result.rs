@@ -10,11 +10,12 @@ use super::value_counts::CompareValueCounts;
 use crate::tempo::error::TempoApiError;
 use crate::tempo::session::TempoSession;
 use common_model::ids::TenantId;
-use common_plan::contract::QueryError;
+use common_plan::contract::{CaveatReason, QueryError};
 use common_plan::query::{AggregateGroups, Column, QueryPlan, QueryResult, QueryShape, ScanStats, TrackedFieldValues};
 use futures::future::try_join_all;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use vtselect_runner::query::checks::ResultContents;
 use vtselect_traceql::ast::{MetricsExpr, MetricsFunction};
 
 /// The storage results for one metrics function.
@@ -76,6 +77,7 @@ impl MetricsFunctionResult {
         }
         let function = Arc::new(OverTimeFunction::new(call, request)?.ok_or_else(TempoApiError::unexpected)?);
         let (plan, key_parts) = function.plan(tenant);
+        let whole_plan = request.whole_range.map(|range| QueryPlan { range, ..plan.clone() });
         let exemplars = ExemplarFinder::new(&function, stages, request.max_exemplars);
         let plans = exemplars.iter().flat_map(|exemplars| exemplars.plans(tenant));
         let exemplar_results = try_join_all(plans.map(|plan| session.run_plan(plan)));
@@ -84,6 +86,14 @@ impl MetricsFunctionResult {
             QueryShape::SpanGroups(_) => (session.run_plan(plan).await?, exemplar_results.await?),
             _ => tokio::try_join!(session.run_plan(plan), exemplar_results)?,
         };
+        if let Some(plan) = whole_plan {
+            session.check_counts(&plan).await;
+            let contents = ResultContents::from_result(&plan, &result);
+            // The other subranges may have had labels. An empty result is checked against the whole range.
+            if contents == ResultContents::Empty || plan.range == request.intervals.range() {
+                session.explain_result(&plan, contents).await;
+            }
+        }
         let (groups, stats) = expect_groups(result)?;
         let result = Self::OverTime {
             function,
@@ -245,6 +255,8 @@ impl<'a> ComparePlanRunner<'a> {
             Err(QueryError::OverBudget { .. }) => {
                 // Make sure that the memory of the failed plan is released.
                 context.release(context.memory_used().saturating_sub(memory_before));
+                let message = "compare() omits the roots of traces, because their names do not fit into memory";
+                context.caveats().add(CaveatReason::LimitReached, message);
                 None
             }
             groups => Some(groups?),

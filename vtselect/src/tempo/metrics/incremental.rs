@@ -100,6 +100,7 @@ impl StreamingRangeQuery {
                 max_series.saturating_mul(SERIES_OVERFETCH_FACTOR)
             }),
             max_exemplars: exemplars.div_ceil(self.request.intervals.len().max(1)),
+            whole_range: self.request.whole_range.filter(|_| self.subranges.is_empty()),
             ..self.request.clone()
         };
         let mut sent = self.sent;

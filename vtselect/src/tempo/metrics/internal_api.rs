@@ -2,7 +2,7 @@
 
 use super::MetricsIntervals;
 use super::evaluate::{MetricsQueryResult, evaluate_request};
-use super::request::{TempoMetricsRequest, is_hint_enabled, max_attributes_from_hints};
+use super::request::{TempoMetricsRequest, boolean_hint, max_attributes_from_hints};
 use super::series::{NAME_LABEL, SeriesLabelValue, TraceQlSeries};
 use super::span_selection::MetricsSpanSelection;
 use crate::api_error::{PlainTextFormat, QueryApiError};
@@ -54,10 +54,11 @@ pub(crate) async fn query_series(
             max_series,
             max_exemplars: 0,
             max_attributes: max_attributes_from_hints(&query.hints)?,
-            extrapolates: is_hint_enabled(&query.hints, "extrapolate")?,
+            extrapolates: boolean_hint(&query.hints, "extrapolate")?,
             hint_warning: None,
+            whole_range: Some(intervals.range()),
         };
-        let tempo_session = tempo_session.with_extrapolation(request.extrapolates);
+        let tempo_session = tempo_session.with_extrapolation(request.extrapolates == Some(true));
         let build_response = |result: MetricsQueryResult| {
             Ok(MetricsSeriesSet {
                 is_truncated: result.is_truncated,

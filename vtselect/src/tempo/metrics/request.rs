@@ -3,7 +3,7 @@
 use super::{MetricsIntervals, default_step};
 use crate::tempo::error::TempoApiError;
 use crate::tempo::request::{TempoCall, parse_duration_nanos, parse_traceql};
-use common_model::time::UnixNanos;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::scalar::parse_rfc3339_url_param;
 use vtselect_traceql::ast::{MetricsExpr, MetricsFunction, TraceQlBody, TraceQlHint, TraceQlLiteral};
 
@@ -47,9 +47,11 @@ pub(super) struct TempoMetricsRequest {
     pub(super) max_exemplars: usize,
     /// Maximum number of attributes that `compare()` returns.
     pub(super) max_attributes: usize,
-    /// True if results are scaled up to include spans that were dropped by sampling.
-    pub(super) extrapolates: bool,
+    /// True if results are scaled up to include spans that were dropped by sampling. `None` without a hint.
+    pub(super) extrapolates: Option<bool>,
     pub(super) hint_warning: Option<String>,
+    /// The time range to check for caveats. A streamed query has it only for its last subrange.
+    pub(super) whole_range: Option<TimeRange>,
 }
 
 impl TempoMetricsRequest {
@@ -94,8 +96,9 @@ impl TempoMetricsRequest {
             max_series: limit_param("maxSeries", DEFAULT_MAX_SERIES)?,
             max_exemplars,
             max_attributes: max_attributes_from_hints(&query.hints)?,
-            extrapolates: is_hint_enabled(&query.hints, "extrapolate")?,
+            extrapolates: boolean_hint(&query.hints, "extrapolate")?,
             hint_warning: misspelled_hint_warning(&query.hints),
+            whole_range: Some(intervals.range()),
         })
     }
 }
@@ -131,11 +134,11 @@ pub(super) fn max_attributes_from_hints(hints: &[TraceQlHint]) -> Result<usize, 
     }
 }
 
-/// Returns true if the boolean hint `name` is enabled.
-pub(super) fn is_hint_enabled(hints: &[TraceQlHint], name: &str) -> Result<bool, TempoApiError> {
+/// Returns the value of the boolean hint `name`.
+pub(super) fn boolean_hint(hints: &[TraceQlHint], name: &str) -> Result<Option<bool>, TempoApiError> {
     match hints.iter().rfind(|hint| hint.name == name).map(|hint| &hint.value) {
-        None | Some(TraceQlLiteral::Bool(false)) => Ok(false),
-        Some(TraceQlLiteral::Bool(true)) => Ok(true),
+        None => Ok(None),
+        Some(TraceQlLiteral::Bool(value)) => Ok(Some(*value)),
         Some(other) => Err(invalid_hint(name, "true or false", other)),
     }
 }

@@ -55,7 +55,9 @@ impl RowWeight {
             .caveats()
             .add_estimate_if(Estimate::Downsampled, self.downsampling > 1);
         context.caveats().add_estimate_if(Estimate::Sampled, self.sampling > 1);
-        context.caveats().add_sampling_signs(self.signs);
+        if context.extrapolates() || context.unapplied_sampling_rules().is_some() {
+            context.caveats().add_sampling_signs(self.signs);
+        }
     }
 
     /// Adds the [sign for the row's position](SamplingSigns::with_position).
@@ -76,13 +78,16 @@ impl RowWeight {
     /// Returns the weight that a query applies to a row that was read with its sampling weight.
     pub(super) fn for_query(self, extrapolates: bool) -> Self {
         if extrapolates {
-            self
-        } else {
-            Self {
-                downsampling: self.downsampling,
-                ..Self::ONE
-            }
+            return self;
         }
+        let mut weight = Self {
+            downsampling: self.downsampling,
+            ..Self::ONE
+        };
+        if self.sampling > 1 {
+            weight.signs = SamplingSigns::NOT_EXTRAPOLATED;
+        }
+        weight
     }
 }
 
@@ -132,6 +137,7 @@ pub(super) fn split_by_weight(
     if rows.is_empty() {
         return Ok(Vec::new());
     }
+    flag_unapplied_sampling(query, source, &rows)?;
     let weighted = weighted_rows(query, source, &rows)?;
     let weights = weighted.iter().map(|(_, weight)| *weight);
     weights
@@ -146,6 +152,20 @@ pub(super) fn split_by_weight(
     }
     let counted_once = (!rows.is_empty()).then_some((1, rows));
     Ok(counted_once.into_iter().chain(parts).collect())
+}
+
+fn flag_unapplied_sampling(query: &LeafQuery, source: &mut dyn RowSource, rows: &RowSet) -> Result<(), StorageError> {
+    let Some(rules) = query.context.unapplied_sampling_rules() else {
+        return Ok(());
+    };
+    let sampled = sampling::sampled_rows(rules, source, query.tenant(), rows)?;
+    if sampled.iter().any(|(_, sampling)| sampling.weight > 1) {
+        query
+            .context
+            .caveats()
+            .add_sampling_signs(SamplingSigns::NOT_EXTRAPOLATED);
+    }
+    Ok(())
 }
 
 /// Records the [signs for the positions](SamplingSigns::with_position) of `rows`, of which `weighted` have a weight.
@@ -222,7 +242,8 @@ pub(super) fn may_have_weights(query: &LeafQuery, source: &mut dyn RowSource) ->
     if source.has_weights() {
         return Ok(true);
     }
-    let Some(rules) = query.context.sampling_rules() else {
+    let context = &query.context;
+    let Some(rules) = context.sampling_rules().or(context.unapplied_sampling_rules()) else {
         return Ok(false);
     };
     let rows = RowSet::from_range(source.row_count(), source.tenant_rows(query.tenant()));

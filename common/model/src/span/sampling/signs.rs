@@ -34,7 +34,7 @@ const KNOWN_SOURCES: [&str; 19] = [
     "probability:sample_rate",
 ];
 const FIRST_SOURCE_BIT: usize = 10;
-const END_OF_SOURCE_BITS: usize = 30;
+const END_OF_SOURCE_BITS: usize = 29;
 const _: () = assert!(FIRST_SOURCE_BIT + KNOWN_SOURCES.len() <= END_OF_SOURCE_BITS);
 
 /// Returns the sources that are watched even if they are not applied, each with its sign.
@@ -59,9 +59,11 @@ impl SamplingSigns {
     /// A storage node of an earlier release has applied its own rules.
     pub const OTHER_RULES: Self = Self(1 << 2);
     pub const UNWEIGHTED_CHILD: Self = Self(1 << 3);
+    /// A span with a weight above 1 counts once, because the query does not extrapolate. Rollups never store this.
+    pub const NOT_EXTRAPOLATED: Self = Self(1 << END_OF_SOURCE_BITS);
     /// The attribute of an applied source has a value that is no rate in the source's unit.
-    pub const INVALID_RATE: Self = Self(1 << END_OF_SOURCE_BITS);
-    pub const SOLARWINDS_RATE: Self = Self(1 << (END_OF_SOURCE_BITS + 1));
+    pub const INVALID_RATE: Self = Self(1 << (END_OF_SOURCE_BITS + 1));
+    pub const SOLARWINDS_RATE: Self = Self(1 << (END_OF_SOURCE_BITS + 2));
     /// These say where the rate of a weighted span came from. They are kept apart, so that an application that samples
     /// whole traces does not hide another one that records its rate only on roots.
     const WEIGHTED_BY_TRACE_STATE: Self = Self(1 << 4);
@@ -118,6 +120,11 @@ impl SamplingSigns {
         }
         let only_roots_are_weighted = self.has_weights_only_on_roots() && self.contains(Self::UNWEIGHTED_CHILD);
         for (applies, cause) in [
+            (
+                self.contains(Self::NOT_EXTRAPOLATED),
+                "sampled spans count once (use extrapolate=1 in LogsQL or with(extrapolate=true) in TraceQL to count \
+                 them by their sampling rate, and 0 or false to count stored spans without this warning)",
+            ),
             (
                 only_roots_are_weighted,
                 "only root spans record a sampling rate, and the other spans count once (record it on every span, or \

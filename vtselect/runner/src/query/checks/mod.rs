@@ -1,0 +1,108 @@
+//! Finds the caveats that a result alone does not show. The checks work on plans, so all query languages share them.
+//!
+//! An API calls them for the plans that a user wrote, and not for its own lookups. They run small plans of their own,
+//! which never fail the request or mark its result as partial.
+
+mod empty_result;
+mod long_spans;
+
+pub use empty_result::ResultContents;
+pub use long_spans::{AlertWindow, MAX_SPAN_DURATION, long_spans_ending_in};
+
+use super::QuerySession;
+use common_model::span::sampling::SamplingSigns;
+use common_model::time::TimeRange;
+use common_plan::contract::{QueryCaveats, QueryError};
+use common_plan::query::{
+    AggregateFunction, AggregateQuery, FunctionKind, QueryPlan, QueryResult, QueryShape, SpanFilter, TraceOrder,
+};
+use futures::TryStreamExt;
+
+impl QuerySession {
+    /// Like [`Self::execute`], followed by [`Self::explain_result`].
+    pub async fn execute_and_explain(&self, plan: QueryPlan) -> Result<QueryResult, QueryError> {
+        let result = self.execute(plan.clone()).await?;
+        self.explain_result(&plan, ResultContents::from_result(&plan, &result))
+            .await;
+        Ok(result)
+    }
+
+    /// Adds the caveats of a plan whose spans are counted: it may miss long spans, or include sampled ones.
+    pub async fn check_counts(&self, plan: &QueryPlan) {
+        if self.runs_checks() {
+            // Boxed, so that the futures of the callers stay small.
+            Box::pin(self.check_long_spans(plan)).await;
+            Box::pin(self.check_sampling(plan)).await;
+        }
+    }
+
+    /// An unbounded session repeats its plans long after it has sent its headers.
+    fn runs_checks(&self) -> bool {
+        self.permit.is_some()
+    }
+
+    /// Storage reports sampled spans while it aggregates. The other shapes cost much more than a count of their spans.
+    async fn check_sampling(&self, plan: &QueryPlan) {
+        let needs_count = matches!(plan.shape, QueryShape::SpanGroups(_) | QueryShape::Rows(_));
+        if !needs_count || self.context.unapplied_sampling_rules().is_none() {
+            return;
+        }
+        let count = QueryShape::Aggregate(AggregateQuery {
+            by: Vec::new(),
+            functions: vec![AggregateFunction {
+                kind: FunctionKind::Count,
+                columns: Vec::new(),
+                condition: None,
+            }],
+        });
+        let filter = plan.candidate_filter().into_owned();
+        if let Ok((_, caveats)) = self.probe(plan.range, filter, count).await
+            && caveats.sampling_signs().contains(SamplingSigns::NOT_EXTRAPOLATED)
+        {
+            self.caveats().add_sampling_signs(SamplingSigns::NOT_EXTRAPOLATED);
+        }
+    }
+
+    /// True if a span that starts in `range` matches. Storage stops at the newest one.
+    async fn has_span(&self, range: TimeRange, filter: SpanFilter) -> Result<bool, QueryError> {
+        let order = TraceOrder::Newest;
+        match self
+            .probe(range, filter, QueryShape::Ranking { limit: 1, order })
+            .await?
+        {
+            (QueryResult::Traces { found, .. }, _) if !found.is_empty() => Ok(true),
+            (_, caveats) => caveats.check_not_found().map(|()| false),
+        }
+    }
+
+    /// Runs a plan with its own list of caveats. It may use a quarter of the remaining time.
+    async fn probe(
+        &self,
+        range: TimeRange,
+        filter: SpanFilter,
+        shape: QueryShape,
+    ) -> Result<(QueryResult, QueryCaveats), QueryError> {
+        let tenant = self.tenant;
+        let plan = QueryPlan {
+            tenant,
+            range,
+            filter,
+            shape,
+        };
+        let context = self.context.scoped().auxiliary();
+        let run = async {
+            let mut result = QueryResult::empty_for(&plan);
+            let mut parts = self.stream_in(context.clone(), plan).await?;
+            while let Some(part) = parts.try_next().await? {
+                result.merge(part);
+            }
+            Ok((result, context.caveats().clone()))
+        };
+        let timeout = context.remaining() / 4;
+        tokio::select! {
+            outcome = run => outcome,
+            error = context.ended() => Err(error),
+            () = tokio::time::sleep(timeout) => Err(QueryError::DeadlineExceeded(timeout)),
+        }
+    }
+}
