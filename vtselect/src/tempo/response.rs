@@ -97,7 +97,7 @@ pub(super) fn to_search_metadata(search: &TraceQlSearch, trace: TraceSummary) ->
     });
     let (root_service_name, root_trace_name) = match trace.root {
         Some(root) => (root.service.to_string(), root.name.to_string()),
-        None => (String::new(), MISSING_ROOT_NAME.to_owned()),
+        None => (MISSING_ROOT_NAME.to_owned(), MISSING_ROOT_NAME.to_owned()),
     };
     TraceSearchMetadata {
         trace_id: trace.trace_id.to_string(),

@@ -1,10 +1,9 @@
 //! Determines which spans a metrics function aggregates. Often a span-level filter is enough, and whole traces need not
 //! be read.
 
+use common_plan::query::SpanFilter;
 use common_plan::query::traces::{SpanSelector, SpanSetStage};
-use common_plan::query::{CompareOp, SpanFilter};
-use vtselect_traceql::ast::{self, FieldExpr, FieldOperator, SpansetExpr, TraceQlBody, TraceQlLiteral, TraceQlQuery};
-use vtselect_traceql::attribute::{AttributeName, IntrinsicField, TraceQlAttribute};
+use vtselect_traceql::ast::{self, FieldExpr, SpansetExpr, TraceQlBody, TraceQlQuery};
 use vtselect_traceql::plan::{TraceQlPlanError, TraceQlSearch};
 
 /// The spans that remain after the stages of a query.
@@ -18,11 +17,8 @@ pub(super) enum MetricsSpanSelection {
 
 impl MetricsSpanSelection {
     pub(super) fn from_stages(stages: &[ast::TraceQlStage]) -> Result<Self, TraceQlPlanError> {
-        let stages = stages
-            .iter()
-            .map(|stage| stage.map_conditions(&rewrite_root_conditions));
         let query = TraceQlQuery {
-            body: TraceQlBody::Traces(stages.collect()),
+            body: TraceQlBody::Traces(stages.to_vec()),
             hints: Vec::new(),
         };
         let TraceQlSearch { filter, stages, .. } = TraceQlSearch::new(&query)?;
@@ -71,43 +67,6 @@ fn selector_to_filter(selector: &SpanSelector) -> Option<SpanFilter> {
     }
 }
 
-/// Rewrites `nestedSetParent < 0` to match spans without a parent id, as in Tempo. Grafana's Traces Drilldown starts
-/// every query with this condition, and checking whether the parent is stored would need the whole trace.
-fn rewrite_root_conditions(field: &FieldExpr) -> FieldExpr {
-    let rewrite_all = |parts: &[FieldExpr]| parts.iter().map(rewrite_root_conditions).collect();
-    match field {
-        FieldExpr::All(parts) => FieldExpr::All(rewrite_all(parts)),
-        FieldExpr::Any(parts) => FieldExpr::Any(rewrite_all(parts)),
-        FieldExpr::Not(operand) => FieldExpr::Not(rewrite_root_conditions(operand).into()),
-        FieldExpr::Binary(FieldOperator::Compare(op), sides) if is_root_condition(&sides.0, *op, &sides.1) => {
-            no_parent_condition()
-        }
-        other => other.clone(),
-    }
-}
-
-/// Returns true for `nestedSetParent < 0` and `nestedSetParent = -1`.
-fn is_root_condition(left: &FieldExpr, op: CompareOp, right: &FieldExpr) -> bool {
-    let FieldExpr::Attribute(TraceQlAttribute {
-        on_parent: false,
-        name: AttributeName::Intrinsic(IntrinsicField::NestedSetParent, _),
-    }) = left
-    else {
-        return false;
-    };
-    matches!(
-        (op, right),
-        (CompareOp::Less, FieldExpr::Value(TraceQlLiteral::Int(0)))
-            | (CompareOp::Equal, FieldExpr::Value(TraceQlLiteral::Int(-1)))
-    )
-}
-
-fn no_parent_condition() -> FieldExpr {
-    let parent = AttributeName::Intrinsic(IntrinsicField::ParentId, "span:parentID").into();
-    let sides = (FieldExpr::Attribute(parent), FieldExpr::Value(TraceQlLiteral::Nil));
-    FieldExpr::Binary(FieldOperator::Compare(CompareOp::Equal), sides.into())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -125,6 +84,8 @@ mod tests {
         for query in [
             "{ }",
             "{ nestedSetParent < 0 && status = error }",
+            "{ 0 > nestedSetParent || nestedSetParent <= -1 }",
+            "{ nestedSetParent >= 0 }",
             "{ kind = server } | { duration > 1s }",
             "{ .a = 1 } || { .b = 2 }",
             "({ .a = 1 } | { .b = 2 }) || { .c = 1 }",

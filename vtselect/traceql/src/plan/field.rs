@@ -1,5 +1,6 @@
 //! Compiles TraceQL field expressions to span filters and span expressions.
 
+use super::roots::{rewrite_orphan_search, simplify_root_test};
 use crate::TraceQlType;
 use crate::ast::{FieldExpr, FieldOperator, TraceQlLiteral};
 use crate::attribute::{AttributeName, AttributeScope, IntrinsicField, TraceQlAttribute};
@@ -25,10 +26,11 @@ pub(super) fn compile_condition(field: &FieldExpr) -> SpanFilter {
             SpanFilter::compare(compile_value(operand), CompareOp::Equal, SpanExpr::Value(false.into()))
         }
         FieldExpr::Not(operand) => !compile_condition(operand),
-        FieldExpr::All(parts) => parts
-            .iter()
-            .map(compile_condition)
-            .fold(SpanFilter::All, SpanFilter::and),
+        FieldExpr::All(parts) => {
+            let mut filters: Vec<SpanFilter> = parts.iter().map(compile_condition).collect();
+            rewrite_orphan_search(parts, &mut filters);
+            filters.into_iter().fold(SpanFilter::All, SpanFilter::and)
+        }
         FieldExpr::Any(parts) => SpanFilter::any(parts.iter().map(compile_condition).collect()),
         FieldExpr::Binary(FieldOperator::Compare(op), sides) => compile_comparison(&sides.0, *op, &sides.1),
         FieldExpr::Binary(FieldOperator::RegexMatch, sides) => compile_regex_match(&sides.0, &sides.1, Predicate::Like),
@@ -68,7 +70,7 @@ fn compile_comparison(left: &FieldExpr, op: CompareOp, right: &FieldExpr) -> Spa
                 SpanFilter::None
             }
         }
-        (left, right) => SpanFilter::compare(left, op, right),
+        (left, right) => simplify_root_test(SpanFilter::compare(left, op, right)),
     }
 }
 

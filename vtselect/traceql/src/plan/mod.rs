@@ -2,6 +2,7 @@
 
 mod field;
 mod projection;
+mod roots;
 pub mod tags;
 
 pub use field::compile_value;
