@@ -20,6 +20,7 @@ mod openapi;
 mod prometheus;
 mod retention;
 mod router;
+mod tag_match;
 pub mod tempo;
 mod ui;
 mod usage;

@@ -9,6 +9,7 @@ use super::grpc::message::expression::expression::Term;
 use super::grpc::message::expression::{Call, Scalar};
 use super::params::go_bool;
 use super::service;
+use crate::tag_match::tag_alternatives;
 use common_model::ids::{SpanId, TraceId};
 use common_model::value::AttrValue;
 use common_plan::contract::QueryError;
@@ -208,6 +209,11 @@ impl JaegerOperand {
         SpanFilter::any(self.columns.iter().map(test).collect())
     }
 
+    fn matches_text(&self, text: &TextMatch) -> SpanFilter {
+        let alternatives = self.columns.iter().flat_map(|column| tag_alternatives(column, text));
+        SpanFilter::any(alternatives.collect())
+    }
+
     fn expr(&self) -> SpanExpr {
         match self.columns.as_slice() {
             [column] => SpanExpr::Column(column.clone()),
@@ -227,7 +233,7 @@ impl JaegerOperand {
     fn is_in(&self, values: &[String], declared_type: &str) -> Result<SpanFilter, ExpressionError> {
         if self.kind == JaegerOperandType::Attribute && declared_type.is_empty() {
             let strings = values.iter().map(|value| value.as_str().into()).collect();
-            return Ok(self.any_column_matches(&Predicate::Text(TextMatch::In(strings))));
+            return Ok(self.matches_text(&TextMatch::In(strings)));
         }
         let equals = |value: &String| {
             Ok(match self.parse_constant(value, declared_type)? {
@@ -275,7 +281,7 @@ impl JaegerOperand {
             }
             JaegerOperandType::SpanKind => &KINDS,
             JaegerOperandType::Status => &STATUSES,
-            _ => return Ok(self.any_column_matches(&Predicate::Text(pattern))),
+            _ => return Ok(self.matches_text(&pattern)),
         };
         let names = names.iter().filter(|word| compiled.matches(word));
         self.is_in(&names.map(|word| (*word).to_owned()).collect::<Vec<_>>(), "")

@@ -8,8 +8,9 @@
 //! A value that starts with `~` is also treated as an unanchored regular expression (as in VictoriaTraces). A value
 //! that contains `.*`, `.+` or an escaped punctuation character is also treated as an anchored one (as in Jaeger with
 //! Elasticsearch). A number in exponent notation, which is how very large and very small numbers are displayed, also
-//! matches that numeric value. The literal string always matches too.
+//! matches that numeric value. The literal string always matches too, and a list also matches by its elements.
 
+use crate::tag_match::tag_alternatives;
 use common_model::span::{SpanKind, StatusCode};
 use common_model::value::write_double;
 use common_plan::contract::QueryError;
@@ -121,22 +122,13 @@ impl TagValueMatcher {
     }
 
     fn on_column(&self, column: Column) -> SpanFilter {
-        SpanFilter::any(
-            self.0
-                .iter()
-                .map(|m| SpanFilter::Test(column.clone(), Predicate::Text(m.clone())))
-                .collect(),
-        )
+        self.on_any_column([column])
     }
 
     fn on_any_column(&self, columns: impl IntoIterator<Item = Column>) -> SpanFilter {
         let mut tests = Vec::new();
         for column in columns {
-            tests.extend(
-                self.0
-                    .iter()
-                    .map(|m| SpanFilter::Test(column.clone(), Predicate::Text(m.clone()))),
-            );
+            tests.extend(self.0.iter().flat_map(|text| tag_alternatives(&column, text)));
         }
         SpanFilter::any(tests)
     }
@@ -202,7 +194,7 @@ fn looks_like_pattern(value: &str) -> bool {
 mod tests {
     use super::*;
     use common_model::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanLink};
-    use common_model::value::Attribute;
+    use common_model::value::{AttrValue, Attribute};
     use common_plan::query::eval::matches;
 
     fn span() -> Span {
@@ -213,6 +205,10 @@ mod tests {
             trace_state: "a=b".into(),
             attributes: vec![
                 Attribute::new("n", 123i64),
+                Attribute::new(
+                    "list",
+                    AttrValue::Array(vec!["r-17".into(), 7i64.into(), 0.5.into(), true.into()]),
+                ),
                 Attribute::new("d", 72.5),
                 Attribute::new("tiny", -2.5e-9),
                 Attribute::new("commit", "1e5"),
@@ -273,6 +269,16 @@ mod tests {
             ("resource_attr:n", "123"),
         ] {
             assert!(!tag_matches(key, value), "{key}={value}");
+        }
+    }
+
+    #[test]
+    fn lists_match_by_element_and_as_json() {
+        for value in ["r-17", "r-.*", "~^r", "7", "0.5", "true", r#"["r-17",7,0.5,true]"#] {
+            assert!(tag_matches("list", value), "{value}");
+        }
+        for value in ["r-1", "17", "07", "false"] {
+            assert!(!tag_matches("list", value), "{value}");
         }
     }
 

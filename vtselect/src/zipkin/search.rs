@@ -1,11 +1,14 @@
 //! Translates Zipkin search parameters to a query plan.
 
 use super::error::ZipkinApiError;
+use crate::tag_match::tag_alternatives;
 use common_model::ids::{TenantId, TraceId};
 use common_model::span::StatusCode;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::graph::PEER_SERVICE_KEYS;
-use common_plan::query::{Column, EventField, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
+use common_plan::query::{
+    Column, EventField, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TextMatch, TraceOrder,
+};
 use vtselect_runner::http::UrlParams;
 
 /// Maximum number of traces that a search returns if `limit` is not given.
@@ -106,7 +109,9 @@ fn annotation_filter(condition: &str) -> SpanFilter {
     };
     let columns = [Column::span(key), Column::resource(key)];
     let mut alternatives: Vec<SpanFilter> = match value {
-        Some(value) => columns.map(|column| SpanFilter::text_equals(column, value)).into(),
+        Some(value) => columns
+            .map(|column| tag_alternatives(&column, &TextMatch::Equals(value.into())))
+            .concat(),
         None => columns.map(|column| SpanFilter::Test(column, Predicate::Exists)).into(),
     };
     if value.is_none() {

@@ -71,15 +71,20 @@ impl TraceQlSearch {
 }
 
 fn tag_filter(key: &str, value: &str) -> SpanFilter {
-    let expr = match key {
+    let expr: SpanExpr = match key {
         "name" => Column::Field(SpanField::Name).into(),
         "root.name" => SpanExpr::Trace(TraceField::RootName),
         "root.service.name" => SpanExpr::Trace(TraceField::RootService),
         "status.code" => return status_filter(value),
         key => SpanExpr::Any(vec![Column::span(key).into(), Column::resource(key).into()]),
     };
-    let pattern = format!("(?i){}", regex::escape(value));
-    SpanFilter::value(expr, Predicate::Text(TextMatch::Regex(pattern.into())))
+    let pattern = TextMatch::Regex(format!("(?i){}", regex::escape(value)).into());
+    let mut alternatives = vec![SpanFilter::value(expr.clone(), Predicate::Text(pattern.clone()))];
+    // The string form of a list contains its elements, except those that JSON escapes.
+    if value.contains(|c: char| c.is_control() || "\"\\<>&".contains(c)) {
+        alternatives.push(SpanFilter::value(expr, Predicate::Like(pattern)));
+    }
+    SpanFilter::any(alternatives)
 }
 
 fn status_filter(name: &str) -> SpanFilter {
