@@ -26,6 +26,10 @@ use std::time::Duration;
 /// Applies all adjustments to the spans of one trace. `max_skew` limits how far timestamps are shifted; zero only adds
 /// warnings.
 pub(crate) fn apply_all(spans: &mut [Span], max_skew: Duration) {
+    // Clients of the APIs that return OTLP compute the duration themselves.
+    for span in &mut *spans {
+        span.end.0 = span.start.0.saturating_add(span.duration_nanos());
+    }
     shared_ids::make_unique(spans);
     attributes::sort(spans);
     let has_tree = clock_skew::correct(spans, max_skew);

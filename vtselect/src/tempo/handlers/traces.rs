@@ -204,7 +204,12 @@ pub(super) async fn fetch_trace(
         return Err(TempoApiError::unexpected());
     };
     output.caveats.mark_partial_if_truncated();
-    Ok((found.into_iter().next().map(|found| found.trace), output.caveats))
+    let mut trace = found.into_iter().next().map(|found| found.trace);
+    // Grafana subtracts the start without a sign, so a missing end would make a span last for centuries.
+    for span in trace.iter_mut().flat_map(|trace| &mut trace.spans) {
+        span.end.0 = span.start.0.saturating_add(span.duration_nanos());
+    }
+    Ok((trace, output.caveats))
 }
 
 #[derive(Clone, Copy, PartialEq, Debug)]

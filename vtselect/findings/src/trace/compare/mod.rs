@@ -168,7 +168,7 @@ impl TraceReader<'_> {
             descending,
         };
         let spans = self.spans(range, filter, Some((MAX_BASELINE_TRACES, order))).await?;
-        let distance = |span: &Span| span.end.0.saturating_sub(span.start.0).abs_diff(median);
+        let distance = |span: &Span| span.duration_nanos().abs_diff(median);
         Ok(spans.iter().map(|span| (distance(span), span.trace_id)).collect())
     }
 }
