@@ -210,16 +210,13 @@ fn for_each_covered_hash(
         let mut decoded = Ok(());
         worker.read_back(run.day, object, |batch| {
             let mut reader = SpanReader::new(batch);
-            for (row, hash) in identity_hashes(batch).into_iter().enumerate() {
+            for row in 0..batch.rows.len() {
                 let is_compared = match compared {
                     ComparedSpans::All => Ok(true),
                     ComparedSpans::Unweighted => reader.span(row).map(|span| span.weight() == 1),
                 };
                 match is_compared {
-                    Ok(true) => {
-                        visit(hash);
-                        visit_copy_hashes(batch, row, &mut visit);
-                    }
+                    Ok(true) => visit_copy_hashes(batch, row, &mut visit),
                     Ok(false) => {}
                     Err(error) => decoded = Err(error),
                 }

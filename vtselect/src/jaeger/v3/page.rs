@@ -3,9 +3,13 @@
 
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::{Span, SpanKind};
+use common_plan::query::traces::SpanNode;
 use std::cmp::Reverse;
 use std::fmt::{self, Display, Formatter};
 use std::str::FromStr;
+
+/// The `variant` of a cursor that follows all spans with its other fields.
+const LAST_VARIANT: u64 = u64::MAX;
 
 /// The requested page.
 #[derive(Clone, Copy, Debug)]
@@ -22,6 +26,8 @@ pub(super) struct PageCursor {
     span: SpanId,
     /// Tie-breaker, because a client span and its server span may share an id.
     kind: SpanKind,
+    /// Tie-breaker for spans that differ only in their name or duration.
+    variant: u64,
 }
 
 impl PageCursor {
@@ -31,6 +37,7 @@ impl PageCursor {
             trace: span.trace_id,
             span: span.span_id,
             kind: span.kind,
+            variant: SpanNode::hash_name(span.name.as_bytes()) ^ span.duration_nanos(),
         }
     }
 
@@ -41,6 +48,21 @@ impl PageCursor {
             trace,
             span: SpanId::default(),
             kind: SpanKind::UNSPECIFIED,
+            variant: LAST_VARIANT,
+        }
+    }
+
+    /// Returns the token for a page that ends here. It has a variant only if `next` needs one, because select nodes of
+    /// earlier releases reject such tokens.
+    pub(super) fn token_before(self, next: Option<Self>) -> Self {
+        let short = Self {
+            variant: LAST_VARIANT,
+            ..self
+        };
+        if next.is_some_and(|next| next <= short) {
+            self
+        } else {
+            short
         }
     }
 
@@ -51,7 +73,11 @@ impl PageCursor {
 
 impl Display for PageCursor {
     fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
-        write!(out, "{}_{}_{}_{}", self.start(), self.trace, self.span, self.kind.0)
+        write!(out, "{}_{}_{}_{}", self.start(), self.trace, self.span, self.kind.0)?;
+        if self.variant != LAST_VARIANT {
+            write!(out, ".{}", self.variant)?;
+        }
+        Ok(())
     }
 }
 
@@ -65,12 +91,17 @@ impl FromStr for PageCursor {
 
     fn from_str(token: &str) -> Result<Self, Self::Err> {
         let parse = || {
+            let (token, variant) = match token.split_once('.') {
+                Some((token, variant)) => (token, variant.parse().ok()?),
+                None => (token, LAST_VARIANT),
+            };
             let [start, trace, span, kind]: [&str; 4] = token.splitn(4, '_').collect::<Vec<_>>().try_into().ok()?;
             Some(Self {
                 start: Reverse(start.parse().ok()?),
                 trace: trace.parse().ok()?,
                 span: span.parse().ok()?,
                 kind: SpanKind(kind.parse().ok()?),
+                variant,
             })
         };
         parse().ok_or(InvalidPageToken)

@@ -5,13 +5,13 @@ use crate::leaf::extent::ExtentFilter;
 use crate::store::StoreView;
 use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
 use common_model::span::dedup::for_each_copy_identity;
-use common_model::span::{SpanKind, duration_nanos};
+use common_model::span::{SpanKind, StatusCode, duration_nanos};
 use common_plan::query::{Column, SpanField};
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::batch::SpanBatch;
+use vtstorage_format::batch::{SpanBatch, SpanRow};
 use vtstorage_format::block::{BlockRows, CachePolicy, SlotRowSelection, StoredBlock};
 use vtstorage_format::rows::{LoadedColumn, LoadedRows, LoadedValues, RowSet, RowSource};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Calls a function with the fields and the identity of each visited span. Skips superseded rows.
 pub(super) struct SpanIdentityVisitor<F> {
@@ -184,18 +184,30 @@ pub(super) fn record_hash(span: &SpanIdentityFields<'_>, identity: &[u8]) -> u64
     xxh3_64_with_seed(identity, span.duration << 1 | u64::from(span.is_downsampled))
 }
 
-/// Returns the identity hash of each row of a batch, in row order.
+/// Returns the identity hash of each row of a batch, in row order. A failed row has another hash, so that it is never
+/// dropped as a copy of a row that has not failed.
 pub fn identity_hashes(batch: &SpanBatch) -> Vec<u64> {
     let mut hashes = Vec::with_capacity(batch.rows.len());
-    let mut identities = SpanIdentityVisitor::new(|_, identity| hashes.push(xxh3_64(identity)));
+    let mut seeds = batch.rows.iter().map(failure_seed);
+    let mut identities = SpanIdentityVisitor::new(|_, identity| {
+        hashes.push(xxh3_64_with_seed(identity, seeds.next().unwrap_or_default()));
+    });
     (0..batch.rows.len()).for_each(|row| identities.visit_row(batch, row));
     hashes
 }
 
-/// Calls `visit` with the identity hashes that a row has after a conversion to a format with microseconds.
+fn failure_seed(row: &SpanRow) -> u64 {
+    u64::from(row.status == StatusCode::ERROR.0)
+}
+
+/// Calls `visit` with the identity hashes of the records that a row replaces: itself and its copies in a format with
+/// microseconds, also from before it failed.
 pub fn visit_copy_hashes(batch: &SpanBatch, row: usize, mut visit: impl FnMut(u64)) {
     let Some(span) = batch.rows.get(row) else { return };
-    let mut identities = SpanIdentityVisitor::new(|_, identity| visit(xxh3_64(identity)));
+    let mut identities = SpanIdentityVisitor::new(|_, identity| {
+        (0..=failure_seed(span)).for_each(|seed| visit(xxh3_64_with_seed(identity, seed)));
+    });
+    identities.visit_row(batch, row);
     let name = String::from_utf8_lossy(batch.bytes(span.name));
     for_each_copy_identity(SpanKind(span.kind), span.start, &name, |kind, start, name| {
         identities.visit(&SpanIdentityFields {
