@@ -1,6 +1,6 @@
 //! Metric labels and the sources of their values. Any attribute can be a label: `http_route` is the attribute
 //! `http.route` of the resource or, failing that, of the span. For service calls, `client_http_route` and
-//! `server_http_route` refer to the respective side.
+//! `server_http_route` refer to the respective side, and `http_route` to the span that represents the call.
 
 use super::genai::field_for_label;
 use super::metric::SpanMetricFamily;
@@ -19,6 +19,8 @@ const SERVICE_INSTANCE_KEY: &str = "service.instance.id";
 /// The resource attributes that identify a host, in Tempo's order of preference.
 const HOST_KEYS: [&str; 2] = ["k8s.node.name", "host.id"];
 const HOST_LABEL: &str = "grafana_host_id";
+
+const SIDE_PREFIXES: [(CallSide, &str); 2] = [(CallSide::Client, "client_"), (CallSide::Server, "server_")];
 
 /// The source of a label's value.
 #[derive(Clone, PartialEq, Debug)]
@@ -74,9 +76,12 @@ impl AttributeLabels {
 
     /// Returns the labels that these attributes add to the built-in labels of a metric family.
     pub(super) fn labels(&self, family: SpanMetricFamily) -> impl Iterator<Item = String> {
-        let derived = self.0.iter().flat_map(move |(label, columns)| match family {
-            SpanMetricFamily::Calls => vec![format!("client_{label}"), format!("server_{label}")],
-            _ => disambiguate_label(family, label, columns).into_iter().collect(),
+        let derived = self.0.iter().flat_map(move |(label, columns)| {
+            let sides = SIDE_PREFIXES
+                .into_iter()
+                .filter(move |_| family == SpanMetricFamily::Calls);
+            let prefixed = sides.map(move |(_, prefix)| format!("{prefix}{label}"));
+            prefixed.chain(disambiguate_label(family, label, columns))
         });
         // PromQL label names cannot start with a digit.
         let is_valid_name = |label: &String| !label.starts_with(|first: char| first.is_ascii_digit());
@@ -258,21 +263,18 @@ pub(super) fn label_source(family: SpanMetricFamily, label: &str, attributes: &A
     if let Some(source) = predefined_source(family, label).or_else(fallback) {
         return Some(source);
     }
-    let (side, key) = match family {
-        SpanMetricFamily::Calls => match (label.strip_prefix("client_"), label.strip_prefix("server_")) {
-            (Some(key), _) => (CallSide::Client, key),
-            (_, Some(key)) => (CallSide::Server, key),
-            _ => return None,
-        },
-        // An attribute whose name collides with a predefined label has a prefix of two underscores.
-        _ => match label
-            .strip_prefix("__")
-            .filter(|key| predefined_source(family, key).is_some() || fallback_source(family, key).is_some())
-        {
-            Some(key) => (CallSide::Call, key),
-            None => (CallSide::Call, label),
-        },
+    let on_side = |(side, prefix): (CallSide, &str)| {
+        let key = label.strip_prefix(prefix)?;
+        (family == SpanMetricFamily::Calls && attributes.contains(key)).then_some((side, key))
     };
+    // An attribute whose name collides with a predefined label has a prefix of two underscores.
+    let unescaped = label
+        .strip_prefix("__")
+        .filter(|key| predefined_source(family, key).is_some() || fallback_source(family, key).is_some());
+    let (side, key) = SIDE_PREFIXES
+        .into_iter()
+        .find_map(on_side)
+        .unwrap_or((CallSide::Call, unescaped.unwrap_or(label)));
     let mut columns = attributes.columns(key);
     if family == SpanMetricFamily::Resources {
         let identifying = [SERVICE_NAME, SERVICE_NAMESPACE_KEY, SERVICE_INSTANCE_KEY].map(Column::resource);

@@ -3,7 +3,7 @@
 use super::buckets::check_bucket_count;
 use super::error::PromApiError;
 use super::label::builtin_labels;
-use super::metric::{BUCKET_LABEL, NAME_LABEL, SPAN_METRICS, SpanMetricDef, SpanMetricFamily, advertised_metrics};
+use super::metric::{BUCKET_LABEL, NAME_LABEL, SPAN_METRICS, SpanMetricDef, advertised_metrics};
 use super::metric_name::resolve_name;
 use super::spelled_values::{SpelledValues, is_positive};
 use promql_parser::label::{MatchOp, Matcher, Matchers};
@@ -222,9 +222,6 @@ fn has_label(metric: &SpanMetricDef, label: &str) -> bool {
     match label {
         BUCKET_LABEL => metric.buckets().is_some(),
         _ if SPAN_METRICS.iter().any(is_builtin) => is_builtin(metric),
-        _ => {
-            metric.family != SpanMetricFamily::Calls
-                || ["client_", "server_"].iter().any(|side| label.starts_with(side))
-        }
+        _ => true,
     }
 }

@@ -430,6 +430,12 @@ async fn alert_rules_and_attribute_labels() {
         &[(json!({"server": "cart", "server_http_route": "/cart/{id}"}), 30.0)],
     )
     .await;
+    assert_series(
+        &router,
+        "sum by (http_route) (increase(traces_service_graph_request_total{http_route=\"/cart/{id}\"}[30m]))",
+        &[(json!({"http_route": "/cart/{id}"}), 30.0)],
+    )
+    .await;
     // Aggregations other than `sum` need the attribute in addition to the built-in labels.
     let by_route =
         |op: &str| format!("{op} by (http_route) (increase(traces_spanmetrics_calls_total{{service=\"cart\"}}[1h]))");
