@@ -247,15 +247,6 @@ pub(super) const CONVENTIONS: &[GenAiConvention] = &[
         request_model: &["qwen-code.model"],
         ..EMPTY
     },
-    // Codex
-    GenAiConvention {
-        operation: &[OperationAttribute {
-            key: "gen_ai.usage.input_tokens",
-            aliases: &[(CODEX_RESPONSE_SPAN, CHAT)],
-            source: OperationSource::SpanName,
-        }],
-        ..EMPTY
-    },
     // Claude Code. It comes last because its keys have no namespace.
     GenAiConvention {
         operation: &[OperationAttribute {
@@ -290,9 +281,6 @@ const NONSTANDARD_OPERATIONS: OperationAliases = &[
     ("call_mcp_tool", EXECUTE_TOOL),
     ("agent_call", INVOKE_AGENT),
 ];
-
-/// Codex has a span of this name for each event of a response. The last one has the usage, but not the model.
-pub(super) const CODEX_RESPONSE_SPAN: &str = "handle_responses";
 
 pub(super) const CHAT: &str = "chat";
 const GENERATE_CONTENT: &str = "generate_content";

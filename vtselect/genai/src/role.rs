@@ -17,9 +17,9 @@ use std::sync::{Arc, LazyLock};
 pub(super) enum SpanRole {
     /// The operation is a model call
     Model,
-    /// The operation is missing or unknown, but the span has a model and its usage
+    /// The operation is missing or unknown, but the span has a model and its usage, or standard token counts
     InferredModel,
-    /// The operation is missing or unknown, and the span has only one of the two. Or a model server reports usage
+    /// The operation is missing or unknown, and the span has only a model or other usage. Or a model server reports usage
     Incomplete,
     Tool,
     Agent,
@@ -115,12 +115,19 @@ pub(super) fn has_model() -> SpanFilter {
     SpanFilter::any(model_keys().map(has_attribute).chain([has_other_key]).collect())
 }
 
+/// These attributes identify a call even if it names no model, as in Codex.
+pub(super) fn has_standard_usage() -> SpanFilter {
+    let keys = ["gen_ai.usage.input_tokens", "gen_ai.usage.output_tokens"];
+    SpanFilter::any(keys.map(has_attribute).into())
+}
+
 fn role_without_operation() -> SpanExpr {
     let has_uncounted_usage = has_model().and(matches(UsageColumn::UncountedKey.column(), Predicate::Exists));
     let signs_of_call = namespaced_model_keys().map(has_attribute).chain([has_uncounted_usage]);
     let looks_like_call = SpanFilter::any(signs_of_call.collect()).and(!field_is(SpanField::Kind, SpanKind::SERVER.0));
+    let is_call = SpanFilter::any(vec![has_model(), has_standard_usage()]);
     let with_usage = SpanExpr::First(vec![
-        SpanExpr::when(has_model().and(!is_model_server()), SpanRole::InferredModel.value()),
+        SpanExpr::when(is_call.and(!is_model_server()), SpanRole::InferredModel.value()),
         SpanRole::Incomplete.value(),
     ]);
     SpanExpr::First(vec![

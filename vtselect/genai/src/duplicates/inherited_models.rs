@@ -3,21 +3,21 @@
 
 use super::lookup::CallSpan;
 use super::{CallReporter, MAX_EXCLUDED_REPORTERS, MAX_LISTED_SPANS, list_spans};
-use crate::conventions::CODEX_RESPONSE_SPAN;
 use crate::expr::{constant, has_attribute};
+use crate::role;
 use common_model::ids::{SpanId, TraceId};
 use common_plan::contract::QueryError;
-use common_plan::query::{AggregateGroups, Column, ComputedColumn, SpanExpr, SpanField, SpanFilter};
+use common_plan::query::{AggregateGroups, ComputedColumn, SpanExpr, SpanFilter};
 use common_plan::schedule::maybe_yield;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The cost column repeats the list for each of its four prices.
 const MAX_LISTED_CALLS: usize = MAX_LISTED_SPANS / 4;
 
-/// Matches the calls that are known to use the model of an enclosing span. For other senders, that would be a guess.
+/// Matches the calls that report nothing but their usage, and leave their description to an enclosing span.
 pub(super) fn inherits_model() -> SpanFilter {
-    let has_name = SpanFilter::text_equals(Column::Field(SpanField::Name), CODEX_RESPONSE_SPAN);
-    has_name.and(has_attribute("gen_ai.usage.input_tokens"))
+    let descriptions = role::model_keys().chain(["gen_ai.operation.name"]).map(has_attribute);
+    role::has_standard_usage().and(!SpanFilter::any(descriptions.collect()))
 }
 
 /// The column that formulas read. It has no values until [`DuplicateFilter`](super::DuplicateFilter) replaces it.
@@ -41,7 +41,7 @@ impl InheritedModels {
         for group in 0..candidates.len() {
             maybe_yield()?;
             let span = CallSpan::from_key(candidates.key(group));
-            if let Some(span) = span.filter(|span| span.span_name == CODEX_RESPONSE_SPAN && span.subject.is_empty()) {
+            if let Some(span) = span.filter(CallSpan::has_only_usage) {
                 let by_model = found.0.entry(span.reporter()).or_default();
                 let calls = by_model.entry(span.enclosing_model.to_string()).or_default();
                 calls.insert((span.trace, span.id));

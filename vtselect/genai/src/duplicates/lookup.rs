@@ -406,6 +406,11 @@ impl<'g> CallSpan<'g> {
         })
     }
 
+    /// True for a call that names neither its operation nor its model.
+    pub(super) fn has_only_usage(&self) -> bool {
+        self.role == SpanRole::InferredModel && self.subject.is_empty()
+    }
+
     pub(super) fn end(&self) -> u64 {
         self.start.saturating_add(self.duration)
     }

@@ -131,7 +131,7 @@ impl<'s, 'g> TraceCalls<'s, 'g> {
             if let Some(&(sum, inner)) = sums.get(&span.id)
                 && span.role != SpanRole::Model
                 && self.replaced_by[index].is_none()
-                && span.input.is_some_and(|input| input.normalized == sum)
+                && (span.has_only_usage() || span.input.is_some_and(|input| input.normalized == sum))
                 && wraps(span, &spans[inner])
                 && !have_different_ids(span, &spans[inner])
             {
@@ -231,6 +231,7 @@ fn preference(span: &CallSpan<'_>) -> impl Ord + use<> {
     let is_readable = span.role != SpanRole::Incomplete;
     (
         is_readable,
+        !span.has_only_usage(),
         span.rating,
         span.role == SpanRole::Model,
         position,

@@ -233,10 +233,7 @@ fn a_model_server_duplicates_its_client() {
 
 #[test]
 fn codex_responses_count_once_with_the_model_of_their_turn() {
-    let response = |ids, seconds, pairs| Span {
-        name: "handle_responses".into(),
-        ..report(ids, seconds, "codex", "", pairs)
-    };
+    let response = |ids, seconds, pairs| report(ids, seconds, "codex", "", pairs);
     let spans = [
         report(
             (1, 0),
