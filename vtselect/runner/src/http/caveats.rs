@@ -45,23 +45,17 @@ pub fn request_caveats() -> QueryCaveats {
     combined
 }
 
-/// Runs `work` as one request. Returns its output, and the headers that report the caveats of its queries.
-pub async fn with_caveat_headers<T>(work: impl Future<Output = T>) -> (T, HeaderMap) {
-    let tracked = async {
-        let output = work.await;
-        (output, to_headers(&request_caveats()))
-    };
-    TRACKED.scope(RefCell::default(), tracked).await
-}
-
-/// Middleware version of [`with_caveat_headers`].
+/// Middleware that sets the headers. A gRPC client sees them as metadata.
 pub async fn add_caveat_headers(request: Request, next: Next) -> Response {
-    let (mut response, headers) = with_caveat_headers(next.run(request)).await;
-    // An error has no result that the caveats could apply to.
-    if !response.status().is_server_error() {
-        response.headers_mut().extend(headers);
-    }
-    response
+    let handle = async {
+        let mut response = next.run(request).await;
+        // An error has no result that the caveats could apply to.
+        if !response.status().is_server_error() {
+            response.headers_mut().extend(to_headers(&request_caveats()));
+        }
+        response
+    };
+    TRACKED.scope(RefCell::default(), handle).await
 }
 
 fn to_headers(caveats: &QueryCaveats) -> HeaderMap {

@@ -10,7 +10,7 @@ mod params;
 mod response;
 
 pub use body::{read_body, track_body_memory};
-pub use caveats::{add_caveat_headers, mark_partial, request_caveats, track_caveats, with_caveat_headers};
+pub use caveats::{add_caveat_headers, mark_partial, request_caveats, track_caveats};
 pub use cost::{add_cost_headers, track_cost};
 pub use params::UrlParams;
 pub use response::{

@@ -11,9 +11,11 @@ mod storage;
 mod tests;
 
 use super::JaegerApi;
+use axum::middleware::from_fn;
 use common_server::http::GrpcServices;
 pub(crate) use shared::capabilities;
 use std::sync::Arc;
+use vtselect_runner::http::add_caveat_headers;
 
 /// Registers all Jaeger gRPC services.
 pub(crate) fn register_services(services: GrpcServices, api: JaegerApi) -> GrpcServices {
@@ -25,4 +27,5 @@ pub(crate) fn register_services(services: GrpcServices, api: JaegerApi) -> GrpcS
         .with(storage::trace_reader(api.clone()))
         .with(storage::dependency_reader(api.clone()))
         .with(storage::capabilities(api))
+        .map_routes(|routes| routes.layer(from_fn(add_caveat_headers)))
 }

@@ -24,9 +24,8 @@ use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tonic::metadata::MetadataMap;
-use tonic::{Extensions, Response, Status};
-use vtselect_runner::http::{ResponseRenderer, resource_groups, with_caveat_headers};
+use tonic::{Response, Status};
+use vtselect_runner::http::{ResponseRenderer, resource_groups};
 use vtselect_runner::span_size::spans_bytes;
 
 /// A stream of gRPC response messages.
@@ -294,8 +293,7 @@ pub(super) async fn fetch_operations(
     Ok(operations.into_iter().map(operation).collect())
 }
 
-/// Returns the calls between services. Only the response metadata can indicate that they are estimates. Both times are
-/// required, as in Jaeger.
+/// Returns the calls between services. Both times are required, as in Jaeger.
 pub(super) async fn fetch_dependencies(
     api: &JaegerApi,
     call: &JaegerApiCall,
@@ -305,20 +303,14 @@ pub(super) async fn fetch_dependencies(
     if start.is_none() || end.is_none() {
         return Err(Status::invalid_argument("start_time and end_time are required"));
     }
-    let (found, headers) = with_caveat_headers(find_dependencies(api, call, time_range(start, end)?)).await;
-    let (edges, _) = found?;
+    let (edges, _) = find_dependencies(api, call, time_range(start, end)?).await?;
     let dependency = |((parent, child), call_count)| Dependency {
         parent,
         child,
         call_count,
         source: String::new(),
     };
-    let edges = edges.into_iter().map(dependency).collect();
-    Ok(Response::from_parts(
-        MetadataMap::from_headers(headers),
-        edges,
-        Extensions::new(),
-    ))
+    Ok(Response::new(edges.into_iter().map(dependency).collect()))
 }
 
 /// Returns the summaries of the traces that a search finds, without their spans.

@@ -78,8 +78,13 @@ impl QuerySession {
             return;
         };
         let (earlier, is_missed) = window.missed_spans();
-        let filter = is_missed.and(plan.candidate_filter().into_owned());
-        let outcome = self.has_span(earlier, filter).await;
+        // Usually there are no such spans at all, and the lookups that some filters need are saved.
+        let mut outcome = self.has_span(earlier, is_missed.clone()).await;
+        if matches!(outcome, Ok(true)) {
+            outcome = self
+                .has_span(earlier, is_missed.and(plan.candidate_filter().into_owned()))
+                .await;
+        }
         // A partial result already says that it may lack spans.
         if outcome.is_ok() || !self.is_partial() {
             window.report(outcome, self.caveats());

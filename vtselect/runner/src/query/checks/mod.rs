@@ -43,7 +43,11 @@ impl QuerySession {
 
     /// Storage reports sampled spans while it aggregates. The other shapes cost much more than a count of their spans.
     async fn check_sampling(&self, plan: &QueryPlan) {
-        let needs_count = matches!(plan.shape, QueryShape::SpanGroups(_) | QueryShape::Rows(_));
+        let needs_count = match &plan.shape {
+            QueryShape::SpanGroups(_) => true,
+            QueryShape::Rows(rows) => rows.limit.is_none(),
+            _ => false,
+        };
         if !needs_count || self.context.unapplied_sampling_rules().is_none() {
             return;
         }
