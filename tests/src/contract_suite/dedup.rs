@@ -2,7 +2,7 @@
 
 use super::harness::{StoreHarness, TENANT, assert_same_spans};
 use super::spans::{attr, noon, service, span, span_id, trace_id};
-use common_model::span::{Span, SpanKind};
+use common_model::span::{Span, SpanKind, StatusCode};
 use common_model::time::TimeRange;
 use common_plan::query::{Column, QueryPlan, QueryResult, QueryShape, SpanFilter};
 
@@ -132,4 +132,15 @@ pub async fn spans_that_share_an_id_are_kept(harness: &StoreHarness) {
         ])
         .await;
     assert_eq!(number_of_spans(harness, 1).await, 4);
+
+    // Parallel CI jobs can even share their name and start.
+    for (seconds, status_code) in [(40, StatusCode::ERROR), (90, StatusCode::OK), (200, StatusCode::OK)] {
+        let mut job = Span {
+            status_code,
+            ..span(2, 1, noon())
+        };
+        job.end.0 = noon() + seconds * 1_000_000_000;
+        harness.write(&[job.clone(), job]).await;
+    }
+    assert_eq!(number_of_spans(harness, 2).await, 3);
 }

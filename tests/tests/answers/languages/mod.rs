@@ -1,6 +1,7 @@
 //! Tests the semantics of LogsQL, TraceQL and PromQL: the examples in `tests/languages` give the documented results,
 //! every keyword has an example, and the reference pages are up to date.
 
+mod differential;
 mod examples;
 mod page;
 mod runner;
