@@ -3,6 +3,7 @@
 
 use super::attribute_keys;
 use super::query::LeafQuery;
+use crate::store::add_unlisted_names_caveat;
 use common_model::invariant::DebugUnwrap;
 use common_model::span::{Resource, SpanKind};
 use common_plan::query::{CatalogQuery, QueryResult, ServiceOperation};
@@ -47,6 +48,9 @@ fn operations(
     let matches_kind = |k: i32| kind.is_none_or(|kind| kind.0 == k);
     for partition in query.view.partitions() {
         maybe_yield()?;
+        if partition.catalog.may_lack_names(query.tenant(), service) {
+            add_unlisted_names_caveat(query.context.caveats());
+        }
         let names = partition.catalog.names(query.tenant(), service);
         let names = names.or_else(|error| query.tolerate_unreadable(error).map(|()| Vec::new()))?;
         let names = names.into_iter().filter(|(name, _)| matches_kind(name.kind));

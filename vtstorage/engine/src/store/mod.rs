@@ -83,7 +83,7 @@ pub use control::background;
 pub use control::query_cpu::{CpuAccount, FilterValueHashes};
 pub(crate) use dedup::DuplicateCandidate;
 pub(crate) use digest_records::{DigestGroup, DigestRecord, DigestRecords};
-pub use disk::catalog::{PartitionCatalog, SeenInterval, SpanName};
+pub use disk::catalog::{PartitionCatalog, SeenInterval, SpanName, add_unlisted_names_caveat};
 pub use disk::corruption_record::CorruptPart;
 pub use disk::directory::lock_directory;
 pub(crate) use disk::group_filters::{GroupFilterStore, PartitionFilters};

@@ -3,16 +3,16 @@
 
 use common_model::ids::TenantId;
 use common_model::span::SpanKind;
+use common_plan::contract::QueryCaveats;
 use common_plan::query::{AttrLevel, CatalogQuery, QueryResult, ServiceOperation};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
+use vtstorage_engine::store::{SpanName, add_unlisted_names_caveat};
 use vtstorage_format::block::{Block, CachePolicy, CatalogEntry};
 use vtstorage_format::codec::decompress_page;
 
-/// Longer service and span names are not listed, the same as on a local disk.
-const MAX_NAME_BYTES: usize = 4_096;
 /// Maximum number of operations per service.
 const MAX_OPERATIONS: usize = 10_000;
 /// Maximum decompressed size of a list.
@@ -53,13 +53,11 @@ impl NameCatalog {
         {
             rows.attribute_names(tenant, &mut names.0.entry(tenant).or_default().keys)?;
         }
-        let is_listed = |entry: &&CatalogEntry| entry.service.len().max(entry.name.len()) <= MAX_NAME_BYTES;
-        for entry in catalog.iter().filter(is_listed) {
-            let tenant_names = names.0.entry(entry.tenant).or_default();
-            tenant_names.add(
-                entry.service.as_str().into(),
-                [(entry.name.as_str().into(), entry.kind)],
-            );
+        for entry in catalog {
+            if let Some(SpanName { name, kind }) = SpanName::for_entry(entry) {
+                let tenant_names = names.0.entry(entry.tenant).or_default();
+                tenant_names.add(entry.service.as_str().into(), [(name, kind)]);
+            }
         }
         Ok(names)
     }
@@ -75,14 +73,20 @@ impl NameCatalog {
         }
     }
 
-    pub(crate) fn query(&self, tenant: TenantId, query: &CatalogQuery) -> QueryResult {
+    pub(crate) fn query(&self, tenant: TenantId, query: &CatalogQuery, caveats: &QueryCaveats) -> QueryResult {
         let empty = TenantNameCatalog::default();
         let tenant_names = self.0.get(&tenant).unwrap_or(&empty);
         match query {
             CatalogQuery::Services => QueryResult::Services(tenant_names.services.keys().cloned().collect()),
             CatalogQuery::AttributeNames => QueryResult::AttributeNames(tenant_names.keys.clone()),
             CatalogQuery::Operations { service, kind } => {
-                let all = tenant_names.services.get(&**service).into_iter().flatten();
+                let stored = tenant_names.services.get(&**service);
+                let marker = SpanName::overflow_marker();
+                let marker = (marker.name, marker.kind);
+                if stored.is_some_and(|names| names.len() >= MAX_OPERATIONS || names.contains(&marker)) {
+                    add_unlisted_names_caveat(caveats);
+                }
+                let all = stored.into_iter().flatten().filter(|name| **name != marker);
                 let matching = all.filter(|(_, span_kind)| kind.is_none_or(|kind| kind.0 == *span_kind));
                 let operation = |(name, kind): &(Arc<str>, i32)| ServiceOperation {
                     name: name.clone(),
@@ -116,4 +120,31 @@ impl NameCatalog {
 
 fn corrupt(error: impl std::error::Error) -> StorageError {
     StorageError::corrupt("list of names", error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn incomplete_list_of_operations_has_a_caveat() {
+        let numbered = |count: usize| (0..count).map(|number| (number.to_string().into(), 2));
+        let marker = SpanName::overflow_marker();
+        let mut names = TenantNameCatalog::default();
+        names.add("few".into(), numbered(3));
+        names.add("many".into(), numbered(MAX_OPERATIONS + 1));
+        names.add("long".into(), numbered(3).chain([(marker.name, marker.kind)]));
+        let stored = NameCatalog([(TenantId(0), names)].into()).to_bytes().unwrap();
+        let catalog = NameCatalog::from_bytes(&stored).unwrap();
+        for (service, listed, caveat_count) in [("few", 3, 0), ("many", MAX_OPERATIONS, 1), ("long", 3, 1)] {
+            let query = CatalogQuery::Operations {
+                service: service.into(),
+                kind: None,
+            };
+            let caveats = QueryCaveats::default();
+            let result = catalog.query(TenantId(0), &query, &caveats);
+            assert!(matches!(result, QueryResult::Operations(found) if found.len() == listed));
+            assert_eq!(caveats.list().len(), caveat_count, "{service}");
+        }
+    }
 }

@@ -42,7 +42,7 @@ use common_base::memory::MemoryConsumer;
 use common_cluster::{Extent, NodeResponsePart, NodeResponseStream, SlotSet};
 use common_model::date::Date;
 use common_model::ids::TenantId;
-use common_plan::contract::{CostMeter, QueryContext, QueryError, QueryResultStream};
+use common_plan::contract::{CaveatReason, CostMeter, QueryContext, QueryError, QueryResultStream};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape};
 use common_plan::schedule::QueryThreadPool;
 use failures::FailedReads;
@@ -265,7 +265,14 @@ impl BucketStore {
                             .await??
                     }
                 };
-                return Ok((cold_partitions, Some(names.query(plan.tenant, catalog_query))));
+                let caveats = query.context.caveats();
+                if !self.pending_erasures.is_empty() {
+                    caveats.add(
+                        CaveatReason::Interpretation,
+                        "until `vtctl take-over`, this list may include names that only erased spans have",
+                    );
+                }
+                return Ok((cold_partitions, Some(names.query(plan.tenant, catalog_query, caveats))));
             }
             _ if is_cold || searches_all => {
                 let range = plan.range;

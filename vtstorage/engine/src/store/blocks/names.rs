@@ -26,7 +26,7 @@ impl BlockSet {
         let Some(view) = current_partition() else { return Ok(()) };
         let mut unused = ServiceSpanNames::new();
         for service in view.catalog.services(tenant) {
-            match view.catalog.names(tenant, &service) {
+            match view.catalog.names_with_marker(tenant, &service) {
                 // Queries cannot read these names either, and the other work of the caller must go on.
                 Err(error) if error.is_corruption() => self.record_index_corruption(day, &error),
                 names => unused.extend(names?.into_iter().map(|(name, _)| (service.clone(), name))),
@@ -74,6 +74,9 @@ impl BlockSet {
                     read_block_names(block, tenant).inspect_err(|e| self.corruption.report_unreadable(block, e))?
                 {
                     unused.remove(&used);
+                    // The marker's key contains the service's name, so it stays only while the service has spans.
+                    let (service, _) = used;
+                    unused.remove(&(service, SpanName::overflow_marker()));
                 }
             }
         }

@@ -8,8 +8,9 @@ use super::partition::Partition;
 use super::rocks::RocksStore;
 use common_model::date::Date;
 use common_model::ids::TenantId;
+use common_plan::contract::{CaveatReason, QueryCaveats};
 use parking_lot::RwLock;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::CatalogEntry;
@@ -49,6 +50,41 @@ impl SeenInterval {
 pub struct SpanName {
     pub name: Arc<str>,
     pub kind: i32,
+}
+
+impl SpanName {
+    const OVERFLOW_KIND: i32 = i32::MIN;
+
+    /// The entry that a catalog stores in place of the names of a service that exceed a limit. Being an ordinary entry,
+    /// it needs no format of its own, and is deleted with its service.
+    pub fn overflow_marker() -> Self {
+        Self {
+            name: Arc::default(),
+            kind: Self::OVERFLOW_KIND,
+        }
+    }
+
+    /// Returns what a catalog stores for an entry: its name, the overflow marker, or nothing if the service's name is too
+    /// long.
+    pub fn for_entry(entry: &CatalogEntry) -> Option<Self> {
+        if entry.service.len() > MAX_NAME_BYTES {
+            return None;
+        }
+        if entry.name.len() > MAX_NAME_BYTES || entry.kind == Self::OVERFLOW_KIND {
+            return Some(Self::overflow_marker());
+        }
+        Some(Self {
+            name: entry.name.as_str().into(),
+            kind: entry.kind,
+        })
+    }
+}
+
+/// Reports that a catalog has not stored all span names of a service.
+pub fn add_unlisted_names_caveat(caveats: &QueryCaveats) {
+    let message = "the list of operations may be incomplete: a service has too many span names \
+        (--storage.maxNamesPerService), or names longer than 4 KiB. Searches still find their spans";
+    caveats.add(CaveatReason::LimitReached, message);
 }
 
 /// Approximate memory of a service with a name of usual length.
@@ -126,6 +162,34 @@ impl PartitionCatalog {
 
     /// Reads the span names of a service, with when they were seen.
     pub fn names(&self, tenant: TenantId, service: &str) -> Result<Vec<(SpanName, SeenInterval)>, StorageError> {
+        let mut names = self.names_with_marker(tenant, service)?;
+        names.retain(|(name, _)| name.kind != SpanName::OVERFLOW_KIND);
+        Ok(names)
+    }
+
+    /// True if the service may have spans whose names are not listed.
+    pub(crate) fn may_lack_names(&self, tenant: TenantId, service: &str) -> bool {
+        // Earlier releases stored no marker when a list was full.
+        self.has_overflow_marker(tenant, service) || self.listed_count(tenant, service) == self.max_names.max(1)
+    }
+
+    fn has_overflow_marker(&self, tenant: TenantId, service: &str) -> bool {
+        let counts = self.name_counts(tenant, service);
+        counts.iter().any(|(kind, _)| *kind == SpanName::OVERFLOW_KIND)
+    }
+
+    fn listed_count(&self, tenant: TenantId, service: &str) -> usize {
+        let counts = self.name_counts(tenant, service).into_iter();
+        let listed = counts.filter(|(kind, _)| *kind != SpanName::OVERFLOW_KIND);
+        listed.map(|(_, count)| count).sum()
+    }
+
+    /// Like [`Self::names`], but includes the overflow marker if the service has one.
+    pub(crate) fn names_with_marker(
+        &self,
+        tenant: TenantId,
+        service: &str,
+    ) -> Result<Vec<(SpanName, SeenInterval)>, StorageError> {
         let mut names = Vec::new();
         for (kind, _) in self.name_counts(tenant, service) {
             let name = Arc::default();
@@ -148,15 +212,17 @@ impl PartitionCatalog {
     pub(crate) fn compute_change<'a>(&self, entries: impl Iterator<Item = &'a CatalogEntry>) -> CatalogChange {
         let mut change = CatalogChange::default();
         let mut incoming = BTreeMap::new();
+        let mut overflowing = BTreeSet::new();
         for entry in entries {
-            if entry.service.len().max(entry.name.len()) > MAX_NAME_BYTES {
+            let Some(name) = SpanName::for_entry(entry) else {
+                change.rejected += 1;
+                continue;
+            };
+            if name.kind == SpanName::OVERFLOW_KIND {
+                overflowing.insert((entry.tenant, entry.service.as_str()));
                 change.rejected += 1;
                 continue;
             }
-            let name = SpanName {
-                name: entry.name.as_str().into(),
-                kind: entry.kind,
-            };
             let seen = SeenInterval::rounded(entry.first_seen, entry.last_seen);
             let key = keys::name(entry.tenant, &entry.service, &name);
             let (_, _, all_seen) = incoming.entry(key).or_insert((entry, name, seen));
@@ -176,11 +242,11 @@ impl PartitionCatalog {
         for ((entry, name, seen), before) in incoming.into_values().zip(stored) {
             let seen = before.map_or(seen, |before| before.union(seen));
             if before.is_none() {
-                let total = totals.entry((entry.tenant, &entry.service)).or_insert_with(|| {
-                    let counts = self.name_counts(entry.tenant, &entry.service);
-                    counts.iter().map(|(_, count)| count).sum()
-                });
+                let total = totals
+                    .entry((entry.tenant, &entry.service))
+                    .or_insert_with(|| self.listed_count(entry.tenant, &entry.service));
                 if *total >= self.max_names {
+                    overflowing.insert((entry.tenant, entry.service.as_str()));
                     change.rejected += 1;
                     continue;
                 }
@@ -193,6 +259,15 @@ impl PartitionCatalog {
                 change
                     .entries
                     .push((entry.tenant, entry.service.as_str().into(), name, seen));
+            }
+        }
+        for (tenant, service) in overflowing {
+            if !self.has_overflow_marker(tenant, service) {
+                let seen = SeenInterval { first: 0, last: 0 };
+                change.added.push(change.entries.len());
+                change
+                    .entries
+                    .push((tenant, service.into(), SpanName::overflow_marker(), seen));
             }
         }
         change
@@ -210,7 +285,7 @@ impl PartitionCatalog {
     /// Counts the names of a service again after some were deleted, and removes the service if none is left. The caller
     /// must hold the commit lock.
     pub(crate) fn recount(&self, tenant: TenantId, service: &str) -> Result<(), StorageError> {
-        let names = self.names(tenant, service)?;
+        let names = self.names_with_marker(tenant, service)?;
         let by_kind = names.chunk_by(|(a, _), (b, _)| a.kind == b.kind);
         let counts: NameCounts = by_kind.map(|names| (names[0].0.kind, names.len())).collect();
         let mut tenants = self.tenants.write();
@@ -291,10 +366,22 @@ mod tests {
         let catalog = PartitionCatalog::new(2);
         assert_eq!(
             add(&catalog, &[entry("a", "x", 1), entry("a", "y", 1), entry("a", "z", 1)]),
-            (2, 1)
+            (3, 1),
+            "two names and the marker"
         );
         assert_eq!(add(&catalog, &[entry("a", "w", 1), entry("b", "w", 1)]), (1, 1));
         assert_eq!(catalog.names(TenantId(1), "a").unwrap().len(), 2);
         assert_eq!(add(&catalog, &[entry(&"x".repeat(5_000), "w", 1)]), (0, 1));
+        assert!(catalog.may_lack_names(TenantId(1), "a") && !catalog.may_lack_names(TenantId(1), "b"));
+    }
+
+    #[test]
+    fn service_with_only_a_long_name_is_listed_and_marked() {
+        let catalog = PartitionCatalog::new(2);
+        add(&catalog, &[entry("a", &"x".repeat(5_000), 1)]);
+        catalog.recount(TenantId(1), "a").unwrap();
+        assert_eq!(catalog.services(TenantId(1)), ["a".into()]);
+        assert_eq!(catalog.names(TenantId(1), "a").unwrap(), []);
+        assert!(catalog.may_lack_names(TenantId(1), "a"));
     }
 }

@@ -316,6 +316,22 @@ async fn unused_span_name_is_removed_from_the_tenant_catalog() {
     check(&open(dir.path(), &[]));
 }
 
+#[tokio::test]
+async fn overflow_marker_stays_until_all_spans_of_its_service_are_erased() {
+    for (spans, has_other_spans) in [(first_spans(9), true), (vec![span(SECRET_SPAN)], false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = open(dir.path(), &["--storage.maxNamesPerService=0"]);
+        write_spans(&engine, &spans).await;
+        engine.force_flush().await.unwrap();
+        erase(&engine, ErasureTarget::Spans).await;
+        let view = engine.view();
+        let is_marked = view
+            .partitions()
+            .any(|day| day.catalog.may_lack_names(TenantId(0), "shop"));
+        assert_eq!(is_marked, has_other_spans);
+    }
+}
+
 fn replica_write(parts: &[&[Span]]) -> ReplicaWrite {
     let messages: Vec<Vec<u8>> = parts.iter().map(|spans| protobuf(*spans)).collect();
     let part = |(number, message): (u128, &Vec<u8>)| RequestPart {

@@ -180,6 +180,7 @@ async fn stored_names_count_toward_their_limit_once_after_a_restart() {
         engine.force_flush().await.unwrap();
         let catalog = engine.view().partitions().next().unwrap().catalog.clone();
         assert_eq!(catalog.names(Default::default(), "shop").unwrap().len(), expected_names);
+        assert!(catalog.may_lack_names(Default::default(), "shop"));
     }
 }
 
