@@ -358,6 +358,28 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has rejected whole requests ({{ $labels.reason }}), and their spans are lost. Find the client in the log."
           runbook: docs/runbooks.md#vtrequestslost
+      - alert: VtAcknowledgedSpansDropped
+        expr: increase(vt_closed_day_spans_dropped_total[1h]) > 0 or increase(vt_rows_expired_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has dropped acknowledged spans, because their partition had become read-only or had expired."
+          runbook: docs/runbooks.md#vtacknowledgedspansdropped
+      - alert: VtWalIncomplete
+        # Nodes that crashed together repair each other, but all may lack the same spans.
+        expr: >-
+          time() - (vt_last_wal_loss_timestamp_seconds > 0) < 3600
+          or (time() - process_start_time_seconds < 3600 and vt_log_losses_total > 0)
+          and on (job, namespace) count by (job, namespace) (time() - process_start_time_seconds < 3600 and vt_log_losses_total > 0) > 1
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} may have lost acknowledged spans from its WAL that no other replica has. Check its log."
+          runbook: docs/runbooks.md#vtwalincomplete
+      - alert: VtLlmEventsDropped
+        expr: increase(vt_genai_events_dropped_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has dropped acknowledged LLM messages that it could not attach to their spans."
+          runbook: docs/runbooks.md#vtllmeventsdropped
       - alert: VtWritesStalled
         expr: vt_writes_stalled == 1
         for: 1m

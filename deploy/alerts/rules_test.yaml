@@ -663,3 +663,66 @@ tests:
             exp_annotations:
               summary: "vt has rejected whole requests (too large), and their spans are lost. Find the client in the log."
               runbook: docs/runbooks.md#vtrequestslost
+
+  - name: a single loss of acknowledged data alerts for an hour
+    interval: 1m
+    input_series:
+      - {series: 'vt_closed_day_spans_dropped_total{job="vt",instance="s1"}', values: '0x9 1x90'}
+      - {series: 'vt_closed_day_spans_dropped_total{job="vt",instance="s3"}', values: '5x100'}
+      - {series: 'vt_rows_expired_total{job="vt",instance="s2"}', values: '0x9 1x90'}
+      - {series: 'vt_last_wal_loss_timestamp_seconds{job="vt",instance="s1"}', values: '_x10 600x90'}
+      - {series: 'vt_last_wal_loss_timestamp_seconds{job="vt",instance="s2"}', values: '0x100'}
+      - {series: 'vt_genai_events_dropped_total{job="vt",instance="s1"}', values: '0x9 1x90'}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: VtAcknowledgedSpansDropped
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s1}
+            exp_annotations:
+              summary: "s1 has dropped acknowledged spans, because their partition had become read-only or had expired."
+              runbook: docs/runbooks.md#vtacknowledgedspansdropped
+          - exp_labels: {severity: warning, job: vt, instance: s2}
+            exp_annotations:
+              summary: "s2 has dropped acknowledged spans, because their partition had become read-only or had expired."
+              runbook: docs/runbooks.md#vtacknowledgedspansdropped
+      - {eval_time: 80m, alertname: VtAcknowledgedSpansDropped, exp_alerts: []}
+      - eval_time: 15m
+        alertname: VtWalIncomplete
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s1}
+            exp_annotations:
+              summary: "s1 may have lost acknowledged spans from its WAL that no other replica has. Check its log."
+              runbook: docs/runbooks.md#vtwalincomplete
+      - {eval_time: 80m, alertname: VtWalIncomplete, exp_alerts: []}
+      - eval_time: 15m
+        alertname: VtLlmEventsDropped
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s1}
+            exp_annotations:
+              summary: "s1 has dropped acknowledged LLM messages that it could not attach to their spans."
+              runbook: docs/runbooks.md#vtllmeventsdropped
+      - {eval_time: 80m, alertname: VtLlmEventsDropped, exp_alerts: []}
+
+  - name: a WAL loss in a cluster alerts only if several nodes have one
+    interval: 1m
+    input_series:
+      - {series: 'vt_log_losses_total{job="vt",instance="s1"}', values: '1x100'}
+      - {series: 'process_start_time_seconds{job="vt",instance="s1"}', values: '0x100'}
+      - {series: 'vt_log_losses_total{job="vt",instance="s2"}', values: '0x9 1x90'}
+      - {series: 'process_start_time_seconds{job="vt",instance="s2"}', values: '0x100'}
+      - {series: 'vt_log_losses_total{job="vt",instance="s3"}', values: '0x100'}
+      - {series: 'process_start_time_seconds{job="vt",instance="s3"}', values: '0x100'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: VtWalIncomplete, exp_alerts: []}
+      - eval_time: 15m
+        alertname: VtWalIncomplete
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s1}
+            exp_annotations:
+              summary: "s1 may have lost acknowledged spans from its WAL that no other replica has. Check its log."
+              runbook: docs/runbooks.md#vtwalincomplete
+          - exp_labels: {severity: warning, job: vt, instance: s2}
+            exp_annotations:
+              summary: "s2 may have lost acknowledged spans from its WAL that no other replica has. Check its log."
+              runbook: docs/runbooks.md#vtwalincomplete
+      - {eval_time: 80m, alertname: VtWalIncomplete, exp_alerts: []}

@@ -116,6 +116,8 @@ impl CorruptionTracker {
     /// Accepts the WAL loss as permanent: logs it and stops reporting the data as missing.
     pub(crate) fn accept_wal_loss(&self) {
         if let Some((since, until)) = self.update(|state| state.record.lost.take()) {
+            // A time, because alerts cannot see the increase of a counter before the first scrape.
+            metrics::gauge!("vt_last_wal_loss_timestamp_seconds").set((UnixNanos::now().0 / 1_000_000_000) as f64);
             let [since, until] = [since, until].map(|time| format_rfc3339(time.cast_signed()));
             tracing::error!(
                 since,

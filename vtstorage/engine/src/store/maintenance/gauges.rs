@@ -36,6 +36,11 @@ pub(crate) fn describe() {
     );
     metrics::gauge!("vt_retention_blocked").set(0.0);
     metrics::describe_gauge!(
+        "vt_last_wal_loss_timestamp_seconds",
+        "When this process found that its WAL may lack acknowledged spans that no other replica has; 0 if it has not"
+    );
+    metrics::gauge!("vt_last_wal_loss_timestamp_seconds").increment(0.0);
+    metrics::describe_gauge!(
         "vt_retention_disk_limit_used_ratio",
         "Disk usage as a fraction of the --retention.maxDisk limit: above 1, the oldest partitions are deleted. 0 \
          without a limit"

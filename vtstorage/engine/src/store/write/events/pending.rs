@@ -112,6 +112,9 @@ impl EventJoiner {
             && error.is_corruption()
         {
             tracing::error!(error = %error, "pending gen_ai.* events cannot be read and are lost");
+            // The unreadable record had at least one event.
+            let readable: u64 = found.iter().map(|entry| entry.events).sum();
+            self.context.counters.dropped_events.add(readable + 1);
             return self.context.rocks.recreate_family(families::EVENTS);
         }
         scanned?;
