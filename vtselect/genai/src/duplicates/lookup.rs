@@ -92,7 +92,7 @@ fn subject_column() -> Column {
 }
 
 /// The id of a tool call or of a model's response.
-fn call_id_column() -> Column {
+pub(super) fn call_id_column() -> Column {
     let tool_call_ids = across_conventions(|convention| convention.tool_call_id).map(unless_empty);
     let ids = vec![
         role::select(vec![(SpanRole::Tool, SpanExpr::First(tool_call_ids.collect()))]),
@@ -128,8 +128,8 @@ fn computed(name: &str, expr: SpanExpr) -> Column {
     Column::Computed(ComputedColumn::new(name, expr))
 }
 
-/// Returns a plan for the starts of the first and the last span that matches, ignoring conditions on computed columns.
-/// [`range_of_calls`] decodes its result.
+/// Returns a plan for the starts of each service's first and last span that matches, ignoring conditions on computed
+/// columns. [`range_of_calls`] decodes its result.
 pub fn range_plan(tenant: TenantId, range: TimeRange, filter: &SpanFilter) -> QueryPlan {
     let start = |kind| AggregateFunction {
         kind,
@@ -141,7 +141,10 @@ pub fn range_plan(tenant: TenantId, range: TimeRange, filter: &SpanFilter) -> Qu
         range,
         filter: without_computed_columns(filter),
         shape: QueryShape::Aggregate(AggregateQuery {
-            by: Vec::new(),
+            by: vec![GroupKey {
+                column: Column::service(),
+                bucket: None,
+            }],
             functions: vec![start(FunctionKind::Min), start(FunctionKind::Max)],
         }),
     }
@@ -152,10 +155,10 @@ pub fn range_plan(tenant: TenantId, range: TimeRange, filter: &SpanFilter) -> Qu
 pub fn trace_range_plan(tenant: TenantId, traces: &SpanFilter) -> QueryPlan {
     let mut plan = range_plan(tenant, TimeRange::ALL, traces);
     if let QueryShape::Aggregate(query) = &mut plan.shape {
-        query.by.push(GroupKey {
+        query.by = vec![GroupKey {
             column: Column::Field(SpanField::TraceId),
             bucket: None,
-        });
+        }];
     }
     plan
 }

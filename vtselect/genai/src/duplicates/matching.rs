@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, HashMap};
 const CLOCK_TOLERANCE_NANOS: u64 = 5_000_000;
 
 /// A span is compared with at most this many earlier spans that have its id or token counts.
-const MAX_COMPARISONS: usize = 64;
+pub(super) const MAX_COMPARISONS: usize = 64;
 
 /// A span that must not be counted.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -5,10 +5,12 @@
 //! the plans in `lookup`, which return the few spans that may be duplicates. `matching` decides which of them are, and
 //! [`DuplicateFilter`] then removes their values from the columns of the query's own plan.
 
+mod across_traces;
 mod inherited_models;
 mod lookup;
 mod matching;
 
+pub use across_traces::{recent_calls_plan, repeated_call_warning};
 pub use inherited_models::InheritedModels;
 pub(crate) use inherited_models::inherited_model;
 pub(crate) use lookup::without_computed_columns;

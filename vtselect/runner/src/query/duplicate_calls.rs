@@ -2,12 +2,13 @@
 
 use super::QuerySession;
 use common_model::time::TimeRange;
-use common_plan::contract::{QueryContext, QueryError};
-use common_plan::query::{QueryPlan, SpanFilter};
+use common_plan::contract::{CaveatReason, PlanHints, QueryContext, QueryError};
+use common_plan::query::{QueryPlan, QueryResult, SpanFilter};
 use std::sync::Arc;
 use vtselect_genai::duplicates::{
     DuplicateFilter, DuplicateSpan, InheritedModels, MAX_LISTED_SPANS, call_counts_by_reporter, candidates_plan,
-    find_duplicates, range_of_calls, range_plan, reporters_plan, suspect_traces, suspects_plan,
+    find_duplicates, range_of_calls, range_plan, recent_calls_plan, repeated_call_warning, reporters_plan,
+    suspect_traces, suspects_plan,
 };
 use vtselect_genai::{UsageKeys, genai_span_filter};
 
@@ -36,9 +37,13 @@ impl QuerySession {
             plan.range,
             &plan.filter.clone().and(genai_span_filter(keys)),
         );
-        let Some(range) = range_of_calls(&self.fetch_groups(calls, keys).await?) else {
+        let services = self.fetch_groups(calls, keys).await?;
+        let Some(range) = range_of_calls(&services) else {
             return Ok(Arc::default());
         };
+        if services.len() > 1 {
+            self.check_calls_across_traces(plan, keys).await?;
+        }
         if let Some(latest) = &*self.duplicate_lookup.lock()
             && latest.range.contains(range.start)
             && latest.range.contains(range.end)
@@ -85,6 +90,25 @@ impl QuerySession {
             self.caveats().mark_partial_with_cause(TOO_MANY_INHERITED_MODELS);
         }
         filter
+    }
+
+    async fn check_calls_across_traces(&self, plan: &QueryPlan, keys: &UsageKeys) -> Result<(), QueryError> {
+        let Some(mut recent_calls) = recent_calls_plan(plan, keys) else {
+            return Ok(());
+        };
+        keys.apply(&mut recent_calls);
+        let parts = match self.collect(recent_calls, PlanHints::default()).await {
+            Ok(QueryResult::Rows { parts, .. }) => parts,
+            Ok(_) => return Err(QueryError::unexpected()),
+            // The query itself may still fit.
+            Err(QueryError::OverBudget { .. }) => return Ok(()),
+            Err(error) => return Err(error),
+        };
+        let compare = move |_: &QueryContext| Ok::<_, QueryError>(repeated_call_warning(&parts));
+        if let Some(warning) = self.run_on_pool(compare).await? {
+            self.caveats().add(CaveatReason::DoubleCounting, &warning);
+        }
+        Ok(())
     }
 
     async fn duplicates_in(&self, range: TimeRange, keys: &UsageKeys) -> Result<DuplicateFilter, QueryError> {
