@@ -12,6 +12,7 @@ mod erase;
 mod export;
 mod http_client;
 pub mod jaeger;
+mod limit_caveat;
 pub mod logsql;
 mod mcp;
 pub mod node;

@@ -170,6 +170,9 @@ fn detect_with_sample(
     let (evaluated_operations, skipped_operations) = count_coverage(&all_series, report_range);
     let first = |series: &OperationSeries| series.cells.iter().map(|cell| series.steps.start(cell.step)).min();
     let (findings, omitted) = search.into_findings(depth)?;
+    if omitted > 0 {
+        reader.report_limit("only the anomalies with the highest impact are listed: narrow the filter to see others");
+    }
     Ok(AnomalyReport {
         findings,
         omitted,
@@ -298,9 +301,9 @@ impl AnomalySearch<'_> {
     /// Checks the call graph. Returns false if its traces do not fit into memory, or a storage node of an earlier
     /// release cannot derive their peers.
     fn check_call_graph(&mut self, volume: &SpanVolume) -> Result<bool, QueryError> {
-        let mut found = match find_call_graph_anomalies(self.reader, volume, MAX_EXAMPLES) {
-            Err(QueryError::OverBudget { .. } | QueryError::Invalid(_)) => return Ok(false),
-            found => found?,
+        let found = find_call_graph_anomalies(self.reader, volume, MAX_EXAMPLES);
+        let Some(mut found) = self.reader.optional_check("calls between services", found)? else {
+            return Ok(false);
         };
         found.retain(|candidate| candidate.during.end >= self.report_range.start);
         for candidate in found {

@@ -30,10 +30,9 @@ pub(super) fn scan_callees(
     };
     let mut keys = SpanOperation::group_keys();
     keys.push(group_by(DerivedField::Peer.column()));
-    let groups = match aggregate_histograms(reader, steps, &kind_filter(SpanKind::CLIENT), keys) {
-        // Storage nodes of earlier releases do not know derived fields.
-        Err(QueryError::OverBudget { .. } | QueryError::Invalid(_)) => return Ok(Vec::new()),
-        groups => groups?,
+    let groups = aggregate_histograms(reader, steps, &kind_filter(SpanKind::CLIENT), keys);
+    let Some(groups) = reader.optional_check("individual callees", groups)? else {
+        return Ok(Vec::new());
     };
     let mut operations: BTreeMap<SpanOperation, BTreeMap<String, OperationSeries>> = BTreeMap::new();
     for group in 0..groups.len() {

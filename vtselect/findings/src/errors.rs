@@ -79,6 +79,9 @@ pub fn summarize_errors(reader: &AnalysisReader<'_>, query: &ErrorSummaryQuery) 
     let mut outcome = query.summarize(reader, finest);
     for grouping in coarser {
         if matches!(outcome, Err(QueryError::OverBudget { .. })) {
+            reader.report_limit(
+                "the kinds of errors exceed --search.maxMemoryPerQuery, so fewer details tell them apart",
+            );
             outcome = query.summarize(reader, grouping);
         }
     }
@@ -96,6 +99,11 @@ impl ErrorSummaryQuery {
         error_groups.sort_by_key(|(_, group)| (!group.is_new, Reverse(group.spans), group.exception.is_empty()));
         let total_groups = error_groups.len();
         let spans = error_groups.iter().map(|(_, group)| group.spans).sum();
+        if total_groups > MAX_REPORTED_GROUPS {
+            reader.report_limit(&format!(
+                "at most {MAX_REPORTED_GROUPS} of {total_groups} kinds of errors are listed"
+            ));
+        }
         error_groups.truncate(MAX_REPORTED_GROUPS);
         // One failure also fails the spans around it, but usually only its origin has an exception.
         error_groups.sort_by_key(|(_, group)| (!group.is_new, group.exception.is_empty()));

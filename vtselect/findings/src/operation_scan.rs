@@ -24,6 +24,9 @@ pub(super) fn scan_operations(
     let groups = match aggregate_histograms(reader, steps, filter, SpanOperation::group_keys()) {
         // Span names that contain ids produce too many groups, so retry without the name.
         Err(QueryError::OverBudget { .. }) => {
+            reader.report_limit(
+                "span names exceed --search.maxMemoryPerQuery, so the operations of each service were checked together",
+            );
             let mut without_name = SpanOperation::group_keys();
             without_name.pop();
             aggregate_histograms(reader, steps, filter, without_name)

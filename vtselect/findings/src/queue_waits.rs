@@ -33,13 +33,13 @@ pub(super) fn read_queue_waits(
             .into(),
         functions: vec![CallFunction::Waits],
     };
-    let groups = match reader.query_groups(
+    let groups = reader.query_groups(
         steps.full_range(),
         kind_filter(SpanKind::CONSUMER),
         QueryShape::ServiceGraph(query),
-    ) {
-        Err(QueryError::Invalid(_) | QueryError::OverBudget { .. }) => return Ok(None),
-        groups => groups?,
+    );
+    let Some(groups) = reader.optional_check("queue wait times", groups)? else {
+        return Ok(None);
     };
     let waits = match groups.states(0) {
         Some(StateList::Quantile(waits)) => waits.as_slice(),

@@ -4,7 +4,7 @@ use common_model::ids::{SpanId, TenantId, TraceId};
 use common_model::span::Span;
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
-use common_plan::contract::{QueryContext, QueryError};
+use common_plan::contract::{CaveatReason, QueryContext, QueryError};
 use common_plan::query::states::StateList;
 use common_plan::query::traces::SummariesQuery;
 use common_plan::query::{
@@ -53,6 +53,28 @@ impl AnalysisReader<'_> {
     pub(super) fn unfiltered(&self) -> Self {
         let filter = SpanFilter::All;
         Self { filter, ..*self }
+    }
+
+    /// Adds a caveat for a limit that has cut the analysis or its result.
+    pub(super) fn report_limit(&self, message: &str) {
+        self.context.caveats().add(CaveatReason::LimitReached, message);
+    }
+
+    /// Returns the result of an optional check of `subject`. Adds a caveat and returns `None` if the check exceeds the
+    /// memory limit, or if a storage node of an earlier release rejects its plan.
+    pub fn optional_check<T>(&self, subject: &str, result: Result<T, QueryError>) -> Result<Option<T>, QueryError> {
+        let (reason, cause) = match result {
+            Err(QueryError::OverBudget { .. }) => (
+                CaveatReason::LimitReached,
+                "the check exceeds --search.maxMemoryPerQuery",
+            ),
+            Err(QueryError::Invalid(_)) => (CaveatReason::OmittedData, "a storage node does not support the check"),
+            result => return result.map(Some),
+        };
+        self.context
+            .caveats()
+            .add(reason, &format!("{subject} were not checked: {cause}"));
+        Ok(None)
     }
 
     pub(super) fn query(

@@ -6,6 +6,7 @@ use super::UiApi;
 use super::baseline::{cause_json, wait_json};
 use super::error::UiApiError;
 use super::request::{UiRequest, render_json};
+use crate::limit_caveat::report_limit;
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response;
@@ -45,6 +46,9 @@ pub(super) async fn outline(State(api): State<Arc<UiApi>>, request: UiRequest) -
             )));
         }
     };
+    if request.params.all("column").count() > MAX_ATTRIBUTES {
+        report_limit(&format!("only the first {MAX_ATTRIBUTES} `column` parameters are used"));
+    }
     let attributes = request
         .params
         .all("column")

@@ -5,6 +5,7 @@ use super::error::ZipkinApiError;
 use super::handlers::respond_with_list;
 use super::request::ZipkinApiCall;
 use super::search::{self, DEFAULT_LIMIT};
+use crate::limit_caveat::report_limit;
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
@@ -100,13 +101,20 @@ async fn respond_with_values(
     let output = call.run_query_with_group_limit(api, plan, GROUP_LIMIT).await?;
     let mut values = BTreeSet::new();
     if let QueryResult::Groups { groups, .. } = &output.result {
+        let mut is_cut = groups.len() > GROUP_LIMIT;
         let all = (0..groups.len())
             .flat_map(|group| groups.key(group))
             .map(|value| value.text());
         for text in all.filter(|text| !text.is_empty()) {
             if values.insert(text) && values.len() > MAX_SUGGESTED_VALUES {
                 values.pop_last();
+                is_cut = true;
             }
+        }
+        if is_cut {
+            report_limit(&format!(
+                "there are too many values: at most {MAX_SUGGESTED_VALUES} are listed"
+            ));
         }
     }
     respond_with_list(api, call, &values, output.caveats.is_partial())

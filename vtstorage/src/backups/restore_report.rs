@@ -101,6 +101,11 @@ fn describe_outcome(record: &RestoreRecord) -> String {
             record.name
         );
     }
+    if record.node.is_none() {
+        return format!(
+            "restored {record}, which has no span counts to compare. Repeat any erasures that were made after it"
+        );
+    }
     let (Some(expected), Some(missing)) = (&record.expected_spans, &record.missing_spans) else {
         return format!("restored {record}, which has no span counts to compare");
     };

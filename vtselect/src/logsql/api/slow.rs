@@ -1,6 +1,7 @@
 //! Builds a filter for spans that are slow for their group: slower than most spans with the same values of the given
 //! fields, such as service and name.
 
+use common_plan::contract::CaveatReason;
 use common_plan::query::{QueryShape, SpanFilter};
 use std::fmt::Write as _;
 
@@ -31,19 +32,26 @@ pub(super) fn slow_span_filter(
             "stats by ({}) count() spans, quantile(0.95, duration) most",
             by.join(",")
         ),
-        format!("sort by (spans desc) limit {MAX_GROUPS}"),
+        format!("sort by (spans desc) limit {}", MAX_GROUPS + 1),
     ] {
         baseline_query
             .pipes
             .push(parse_pipe(&pipe, &context).map_err(|error| invalid(&error))?);
     }
     let mut slow = String::new();
+    let mut groups = 0;
     engine.run(&baseline_query, &mut |rows| {
         for row in 0..rows.len() {
             let spans: u64 = rows.get("spans", row).parse().unwrap_or_default();
             let p95: f64 = rows.get("most", row).parse().unwrap_or_default();
             if spans < MIN_GROUP_SPANS {
                 continue;
+            }
+            groups += 1;
+            if groups > MAX_GROUPS {
+                let message = format!("slow spans were selected only in the {MAX_GROUPS} largest groups of `per`");
+                engine.limits().caveats().add(CaveatReason::LimitReached, &message);
+                break;
             }
             let or = if slow.is_empty() { "" } else { " or " };
             // Writing to a `String` cannot fail.

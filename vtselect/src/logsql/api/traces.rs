@@ -3,6 +3,7 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
+use common_plan::contract::CaveatReason;
 use common_plan::query::traces::{SpanCounts, SummariesQuery, TraceSummary};
 use common_plan::query::{
     Column, ColumnRows, QueryResult, QueryShape, ResultRowBatch, RowProjection, RowValues, SpanExpr, TraceOrder,
@@ -194,6 +195,11 @@ impl TraceListParams {
             engine.limits().caveats().check_empty_result()?;
         }
         let (page, next) = self.before.page(found, self.limit, search_limit);
+        if next.is_none() && found.len() >= MAX_LISTED_TRACES {
+            let message =
+                format!("the list ends after {MAX_LISTED_TRACES} traces: narrow the filter or the time range");
+            engine.limits().caveats().add(CaveatReason::LimitReached, &message);
+        }
         let columns = self.requested_columns(page, engine);
         let listed = page
             .iter()

@@ -70,8 +70,9 @@ fn run(call: &McpToolCall) -> ToolResult {
         range,
         step: range.end.0 - range.start.0,
     };
-    let errors =
-        ignore_over_budget(call.run_analysis(&filter, |reader| vtselect_findings::summarize_errors(reader, &query)))?;
+    let errors = call.run_analysis(&filter, |reader| {
+        reader.optional_check("errors", vtselect_findings::summarize_errors(reader, &query))
+    })?;
     report_errors(&mut report, errors.as_ref());
     report_new_versions(&mut report, call, &filter, range)?;
     let Some((first, others)) = found.findings.split_first() else {
@@ -92,14 +93,6 @@ fn reads_status_or_duration(filter: &SpanFilter) -> bool {
     found
 }
 
-/// Turns an exceeded budget into `None`, so that a supplementary analysis cannot fail the whole call.
-fn ignore_over_budget<T>(result: Result<T, QueryError>) -> Result<Option<T>, QueryError> {
-    match result {
-        Err(QueryError::OverBudget { .. }) => Ok(None),
-        result => result.map(Some),
-    }
-}
-
 fn format_headline(found: &AnomalyReport, range: TimeRange) -> String {
     let summary = match found.findings.len() + found.omitted {
         0 if found.evaluated_operations == 0 => "Too few earlier spans for a baseline".to_owned(),
@@ -110,16 +103,6 @@ fn format_headline(found: &AnomalyReport, range: TimeRange) -> String {
         0 => String::new(),
         unknown => format!(", {unknown} with too few spans"),
     };
-    let waits = if found.waits_unavailable {
-        " Queue wait times were not checked."
-    } else {
-        ""
-    };
-    let call_graph = if found.call_graph_unavailable {
-        " Time between services was not checked."
-    } else {
-        ""
-    };
     let sampled = if found.is_sampled {
         " Attribute values were checked in a sample."
     } else {
@@ -127,7 +110,7 @@ fn format_headline(found: &AnomalyReport, range: TimeRange) -> String {
     };
     let period = format_period(range);
     let evaluated = pluralize(found.evaluated_operations, "operation");
-    format!("{summary} {period} ({evaluated} evaluated{unknown}).{waits}{call_graph}{sampled}")
+    format!("{summary} {period} ({evaluated} evaluated{unknown}).{sampled}")
 }
 
 fn report_findings(report: &mut ToolReport, found: &AnomalyReport) {
@@ -315,7 +298,9 @@ fn report_new_versions(
     filter: &SpanFilter,
     range: TimeRange,
 ) -> Result<(), QueryError> {
-    let new = ignore_over_budget(call.run_analysis(filter, |reader| vtselect_findings::new_versions(reader, range)))?;
+    let new = call.run_analysis(filter, |reader| {
+        reader.optional_check("new versions", vtselect_findings::new_versions(reader, range))
+    })?;
     if let Some(new) = new.filter(|new| !new.is_empty()) {
         report.push_line("New versions:");
         let lines = new.iter().rev().map(|new| {
@@ -383,9 +368,12 @@ fn report_steady_state(
         let arguments = selection.to_arguments(operation_conditions(&kind.operation), json!({"select": "failed"}));
         report.suggest_call(&compare_spans::TOOL, &arguments);
     }
-    let durations = ignore_over_budget(call.run_analysis(filter, |reader| {
-        vtselect_findings::operation_durations(reader, selection.range)
-    }))?;
+    let durations = call.run_analysis(filter, |reader| {
+        reader.optional_check(
+            "durations",
+            vtselect_findings::operation_durations(reader, selection.range),
+        )
+    })?;
     let mut durations = durations.unwrap_or_default();
     if durations.iter().any(|stats| stats.operation.is_request()) {
         durations.retain(|stats| stats.operation.is_request());

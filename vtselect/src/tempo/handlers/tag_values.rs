@@ -2,6 +2,7 @@
 //! the newest spans are read.
 
 use super::status::unsupported_endpoint_error;
+use crate::limit_caveat::report_limit;
 use crate::tempo::TempoApi;
 use crate::tempo::encoding::encode_response;
 use crate::tempo::error::TempoApiError;
@@ -15,7 +16,8 @@ use common_plan::contract::PlanHints;
 use common_plan::query::states::StateList;
 use common_plan::query::{
     AggregateFunction, AggregateGroups, AggregateQuery, CatalogQuery, Column, EventField, FunctionKind, GroupKey,
-    GroupKeyValue, LinkField, Predicate, QueryPlan, QueryResult, QueryShape, ScanStats, SpanField, SpanFilter,
+    GroupKeyValue, LinkField, Predicate, QueryPlan, QueryResult, QueryShape, RowOrder, RowProjection, RowsQuery,
+    ScanStats, SpanField, SpanFilter,
 };
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
@@ -34,6 +36,8 @@ const DEFAULT_LIMIT: usize = 1_000;
 const MAX_EVENTS_OR_LINKS: u32 = 4;
 /// With more services than this, span names are not read from the catalog, which needs one query per service.
 const MAX_CATALOG_SERVICES: usize = 100;
+
+const MORE_VALUES: &str = "the attribute has too many values to list them all: raise `limit`, or narrow the query";
 
 /// `GET /api/search/tag/{tag}/values`: the values of an unscoped attribute key, as strings.
 pub(in crate::tempo) async fn tag_values(
@@ -149,6 +153,7 @@ async fn fetch_tag_values(
     attribute: &TraceQlAttribute,
 ) -> Result<(Vec<TagValue>, TempoQueryProgress), TempoApiError> {
     let limit = call.limit(DEFAULT_LIMIT)?;
+    let is_default_limit = call.limit(0)? == 0;
     let mut counts = HashMap::new();
     let mut progress = TempoQueryProgress::complete(ScanStats::default(), false);
     let span_filter = suggestion_filter(call, Some(attribute));
@@ -156,8 +161,11 @@ async fn fetch_tag_values(
         && !call.params.has("start")
         && let Some((names, partial)) = fetch_catalog_names(api, call, attribute).await?
     {
-        let names = names.iter().filter(|name| !name.is_empty()).take(limit);
-        let names = names.map(|name| tag_value("string", name.to_string()));
+        let names = names.iter().filter(|name| !name.is_empty());
+        if is_default_limit && names.clone().count() > limit {
+            report_limit(MORE_VALUES);
+        }
+        let names = names.take(limit).map(|name| tag_value("string", name.to_string()));
         return Ok((
             names.collect(),
             TempoQueryProgress::complete(ScanStats::default(), partial),
@@ -169,7 +177,16 @@ async fn fetch_tag_values(
         enough_groups: limit.max(DEFAULT_LIMIT),
         ..PlanHints::default()
     };
-    for (column, column_filter) in value_columns(attribute) {
+    let columns = value_columns(attribute);
+    if let Some(unread) = columns.first().and_then(|(column, _)| unread_items_filter(column))
+        && has_recent_span(api, call, span_filter.clone().and(unread)).await?
+    {
+        report_limit(&format!(
+            "only the values of the first {MAX_EVENTS_OR_LINKS} events or links of each span are listed"
+        ));
+    }
+    let mut has_stopped_early = false;
+    for (column, column_filter) in columns {
         let query = AggregateQuery {
             by: vec![GroupKey {
                 column: column.clone(),
@@ -190,10 +207,15 @@ async fn fetch_tag_values(
         progress.partial |= output.caveats.is_partial();
         if let QueryResult::Groups { groups, stats } = output.result {
             progress.stats.add(&stats);
+            has_stopped_early |= groups.len() > hints.enough_groups;
             add_value_counts(&groups, &mut counts);
         }
     }
     let mut values: Vec<((&'static str, String), u64)> = counts.into_iter().collect();
+    // Many distinct arrays can stop the scan, although they have few distinct elements.
+    if (is_default_limit && values.len() > limit) || (has_stopped_early && values.len() <= limit) {
+        report_limit(MORE_VALUES);
+    }
     values.sort_unstable_by(|(a, count_a), (b, count_b)| (Reverse(count_a), a).cmp(&(Reverse(count_b), b)));
     let tag_values = values
         .into_iter()
@@ -202,6 +224,40 @@ async fn fetch_tag_values(
         keyword_values(attribute).chain(tag_values.take(limit)).collect(),
         progress,
     ))
+}
+
+/// For a column of events or links, matches the spans that have it and more items than are searched for values.
+fn unread_items_filter(column: &Column) -> Option<SpanFilter> {
+    let index = Some(MAX_EVENTS_OR_LINKS);
+    let (any_item, first_unread) = match column.clone() {
+        Column::Event { field, .. } => (
+            Column::Event { field, index: None },
+            Column::Event {
+                field: EventField::Name,
+                index,
+            },
+        ),
+        Column::Link { field, .. } => (
+            Column::Link { field, index: None },
+            Column::Link {
+                field: LinkField::TraceId,
+                index,
+            },
+        ),
+        _ => return None,
+    };
+    let exists = |column| SpanFilter::Test(column, Predicate::Exists);
+    Some(exists(any_item).and(exists(first_unread)))
+}
+
+async fn has_recent_span(api: &TempoApi, call: &TempoCall, filter: SpanFilter) -> Result<bool, TempoApiError> {
+    let shape = QueryShape::Rows(RowsQuery {
+        projection: RowProjection::Columns(vec![Column::Field(SpanField::Start)]),
+        order: RowOrder::Any,
+        limit: Some(1),
+    });
+    let output = call.run_plan(api, call.recent_plan(filter, shape)?).await?;
+    Ok(matches!(&output.result, QueryResult::Rows { parts, .. } if parts.iter().any(|part| !part.is_empty())))
 }
 
 /// Returns service names or span names from the catalog, and whether the result is partial. Returns `None` for other

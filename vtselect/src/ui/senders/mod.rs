@@ -9,6 +9,7 @@ mod tests;
 use super::UiApi;
 use super::error::UiApiError;
 use super::request::UiRequest;
+use crate::limit_caveat::report_limit;
 use axum::Json;
 use axum::extract::State;
 use common_model::time::UnixNanos;
@@ -53,6 +54,9 @@ pub(super) async fn senders(State(api): State<Arc<UiApi>>, request: UiRequest) -
     let rejections = TenantRejections::from_reports(reports, request.tenant, now);
     let mut senders = rows::build_rows(health, rejections.by_service, now);
     let omitted = senders.len().saturating_sub(MAX_ROWS);
+    if omitted > 0 {
+        report_limit(&format!("only {MAX_ROWS} of {} senders are listed", senders.len()));
+    }
     senders.truncate(MAX_ROWS);
     Json(SendersResponse {
         now: now.0.to_string(),

@@ -10,7 +10,7 @@ use common_cluster::DEFAULT_SLOT_COUNT;
 use common_cluster::{Extent, NodeResponsePart, NodeResponseStream, Slot, SlotSet, TieringState};
 use common_model::date::Date;
 use common_model::time::TimeRange;
-use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
+use common_plan::contract::{CaveatReason, QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::{QueryPlan, QueryShape};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use std::sync::Arc;
@@ -208,6 +208,7 @@ impl TieringService {
                 return Err(QueryError::Storage(reason.to_owned()));
             }
             let lacks_partitions = self.check_unadopted_partitions(query, &tiering)?;
+            self.add_caveats(query, &tiering, lacks_partitions);
             let outcome = self.execute_with_boundary(query, &tiering, first_local_day).await;
             // The query has taken its view of the store by now.
             let has_all_days = self.engine.cold_partitions().first_day_on_disk <= first_local_day;
@@ -266,6 +267,30 @@ impl TieringService {
             });
         }
         Ok(false)
+    }
+
+    /// Reports the partitions in the time range that are readable, but not in their latest version.
+    fn add_caveats(&self, query: &TieredQuery, tiering: &TieringState, is_partial: bool) {
+        let plan = &query.plan;
+        if matches!(plan.shape, QueryShape::Usage(_)) {
+            return;
+        }
+        let add = |message: &str| query.context.caveats().add(CaveatReason::OmittedData, message);
+        let first_day = plan.range.start.day();
+        if let Some(before) = tiering.reopened_before.filter(|before| first_day < *before) {
+            add(&unmerged_spans_warning(before));
+        }
+        // The cause of a partial result already names the adoption.
+        if is_partial {
+            return;
+        }
+        if self.awaits_listing() && first_day < self.engine.now().latest.day() {
+            add(UNLISTED_WARNING);
+        }
+        let mut pending = tiering.to_adopt(self.engine.tenant_first_day(plan.tenant));
+        if let Some((_, day)) = pending.find(|(_, day)| plan.range.overlaps(day.start(), day.end())) {
+            add(&unadopted_cause(day));
+        }
     }
 
     /// Returns the tiering state, and the first day that is read from local disk.

@@ -18,6 +18,7 @@
 //! | `memory_size` | Estimates the memory that a result uses |
 //! | `health`, `plans` | Track node health and cache the assignment of slots to nodes |
 //! | `tiered` | Skips lost replicas of partitions that are in object storage |
+//! | `verification` | Reports known duplicates and differences between replicas |
 //! | `unavailable` | Explains why data cannot be read |
 
 mod attempt;
@@ -37,6 +38,7 @@ mod tiered;
 mod turns;
 mod unavailable;
 mod usage;
+mod verification;
 mod whole_traces;
 mod zone;
 

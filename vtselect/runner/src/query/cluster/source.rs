@@ -100,6 +100,7 @@ impl SpanSource for ClusterSource {
         if let Some(zone) = &self.zone {
             super::zone::warn_if_unknown(&state, zone);
         }
+        super::verification::add_caveats(&state.verification, &plan, fanout.output.context.caveats());
         let extent = extent_for_plan(&plan, state.settings.slots);
         let extent = super::tiered::skip_lost_epochs(&state, &plan, &fanout.output.context, extent);
         let mut task = JoinSet::new();

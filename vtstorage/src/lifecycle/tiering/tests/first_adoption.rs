@@ -34,6 +34,7 @@ async fn a_restored_store_does_not_look_complete_before_its_first_listing() {
     let mut store = open(root.path(), "restored").await;
     assert!(warnings(&store).contains("not yet adopted"));
     assert!(search(&store).await.1.unwrap().contains("not yet adopted"));
+    assert!(store.caveats().await.contains("not yet adopted"));
 
     // A start in the future keeps the wait from ending on a slow machine.
     let service = store.service.clone();
@@ -45,6 +46,7 @@ async fn a_restored_store_does_not_look_complete_before_its_first_listing() {
     };
     tokio::join!(Box::pin(query), Box::pin(store.run_until_adopted()));
     assert!(!warnings(&store).contains("not yet adopted"));
+    assert_eq!(store.caveats().await, "");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

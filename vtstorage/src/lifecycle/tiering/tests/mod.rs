@@ -342,6 +342,13 @@ impl TieringFixture {
         self.engine.cold_partitions().days[&day].downsampled.is_some()
     }
 
+    /// Returns the caveats of a query that allows no partial result.
+    async fn caveats(&self) -> String {
+        let context = QueryContext::unlimited();
+        self.visible_spans_with(|| context.child()).await.unwrap();
+        context.caveats().messages().concat()
+    }
+
     async fn visible_spans_with(&self, context: impl Fn() -> QueryContext) -> Result<VisibleSpans, QueryError> {
         let mut all = VisibleSpans::new();
         for tenant in TENANTS {

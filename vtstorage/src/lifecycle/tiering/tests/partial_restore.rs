@@ -72,6 +72,7 @@ async fn cold_partitions_get_their_missing_spans_once_despite_a_crash_and_erased
         })
     };
     assert!(store.visible_spans_with(for_erasure).await.is_err());
+    assert!(store.caveats().await.contains("were reopened"));
     end_pause(&store).await;
     let removed_spans = store.removed_spans.clone();
     store.close().await;
@@ -91,6 +92,7 @@ async fn cold_partitions_get_their_missing_spans_once_despite_a_crash_and_erased
     store.recover_until(is_merged).await;
     store.assert_visible_spans().await;
     assert!(store.visible_spans_with(for_erasure).await.is_ok());
+    assert_eq!(store.caveats().await, "");
 
     reopen(&store, FIRST_DAY, TODAY + 1).await;
     import(&store, all_spans(), 2).await;

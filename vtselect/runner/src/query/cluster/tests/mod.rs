@@ -12,6 +12,7 @@ mod slow_nodes;
 mod summaries;
 mod trace_counts;
 mod turns;
+mod verification;
 mod zones;
 
 use super::ClusterSource;

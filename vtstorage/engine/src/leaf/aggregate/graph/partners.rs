@@ -7,7 +7,7 @@ use super::{CHILD_SEARCH_MARGIN, MEMORY_PURPOSE};
 use crate::leaf::query::LeafQuery;
 use common_model::date::Date;
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::contract::QueryContext;
+use common_plan::contract::{CaveatReason, QueryContext};
 use common_plan::schedule::maybe_yield;
 use hashbrown::HashMap;
 use std::collections::BTreeSet;
@@ -183,6 +183,10 @@ impl PartnerGraph {
         let earliest = blocks.iter().map(|block| block.summary.min_start).min();
         let in_heads = heads.hashes().binary_search(hash).is_ok();
         let is_endless = blocks.len() > MAX_BLOCKS_PER_TRACE;
+        if is_endless {
+            let message = "a trace is spread over too many blocks: calls between its spans may be missing if these start far apart";
+            query.context.caveats().add(CaveatReason::LimitReached, message);
+        }
         let head_starts = is_endless.then(|| head_starts(query, TimeRange::ALL)).flatten();
         for (_, source) in fragments {
             let starts = source.map(|block| start_range(block)).or(head_starts);
