@@ -419,7 +419,7 @@ test('the estimate note stays as long as estimated numbers are shown', async () 
       headers: { ...response.headers(), 'x-estimated-response': 'true', 'x-sampling-warning': 'a rate is not applied' },
     });
   });
-  const note = page.getByText(/Numbers are estimated.* Warning: a rate is not applied/);
+  const note = page.getByText(/Numbers are estimated.*Counts may differ from the real traffic\. A rate is not applied/);
   await page.getByRole('link', { name: 'Services', exact: true }).click();
   await note.waitFor();
   await page.unrouteAll({ behavior: 'wait' });

@@ -2,10 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { joinTerms, parseFilter, parseTerm, formatCondition } from '../../vtselect/ui/filter/parse.js';
+import { anyOfTerm, joinTerms, parseFilter, parseTerm, formatCondition } from '../../vtselect/ui/filter/parse.js';
 import { describeTerm } from '../../vtselect/ui/filter/describe.js';
 import { matchComparison, buildCondition, findField, parseLabeledTerm } from '../../vtselect/ui/filter/input.js';
 import { anyContainsWord, containsWord } from '../../vtselect/ui/filter/word.js';
+import { splitTags, tagConditions } from '../../vtselect/ui/filter/tags.js';
 
 /** @param {string} query */
 const conditions = (query) => parseFilter(query).parts.map((term) => term.condition);
@@ -117,4 +118,27 @@ test('a word search over several fields is one chip, whatever characters it has'
   }
   for (const other of ['(name:~"(?i)a" or kind:~"(?i)b")', '(name:~"(?i)a" kind:~"(?i)a")', '(name:~"(?i)a.*" or kind:~"(?i)a.*")'])
     assert.deepEqual(parseFilter(other).parts.map(describeTerm), [other]);
+});
+
+test('only a text that consists of tags is split', () => {
+  assert.deepEqual(splitTags('a=1 b.c="x y=2" and d > 5ms'), ['a=1', 'b.c="x y=2"', 'd > 5ms']);
+  for (const text of ['query = SELECT a WHERE b=1', 'url=/a?b=1&c=2', 'name = GET /a?b=1', 'duration > 1.5 s', 'word'])
+    assert.deepEqual(splitTags(text), [text]);
+});
+
+test('a tag matches its key at every level, and is one chip', () => {
+  const known = ['span_attr:user', 'event:event_attr:user', 'event:event_attr:error'];
+  for (const [typed = '', query, label] of [
+    ['user=a', '("span_attr:user":=a or "event:event_attr:user":=a)', 'user = a'],
+    ['user!=a', '!("span_attr:user":=a or "event:event_attr:user":=a)', 'user ≠ a'],
+    ['error=true', 'status_code:=error', 'status = error'],
+    ['error=false', '!status_code:=error', 'status ≠ error'],
+    ['error=timeout', '"event:event_attr:error":=timeout', 'event error = timeout'],
+    ['span.kind=client', 'kind:=client', 'kind = client'],
+    ['event="retry <N>"', '"event:event_name":pattern_match_full("retry <N>")', 'event name = retry <N>'],
+  ]) {
+    const [, key = '', operator = '', value = ''] = matchComparison(typed) ?? [];
+    const term = anyOfTerm(tagConditions(key, operator, value, known));
+    assert.deepEqual([term.text, describeTerm(term)], [query, label]);
+  }
 });

@@ -4,7 +4,7 @@ import { serverInfo, serviceNames } from './shared/about.js';
 import { onUnauthorized } from './shared/api.js';
 import { basePath, navigate, pagePath, onUrlChange } from './shared/address.js';
 import { setChildren, make, loadStyle } from './shared/dom.js';
-import { estimatesNote, loadFailedNotice, notice } from './shared/notice.js';
+import { caveatsNote, loadFailedNotice, notice } from './shared/notice.js';
 import { refreshNow } from './shared/time.js';
 import { topBar } from './frame/bar.js';
 import { redirectLegacyUrl } from './frame/old_links.js';
@@ -45,7 +45,7 @@ setChildren(
   make('a', { class: 'skip', href: '#main', onclick: skipToContent }, 'Skip to content'),
   bar,
   rangeNote(appSignal),
-  estimatesNote(),
+  caveatsNote(),
   main,
 );
 void import('./frame/quota.js').then((module) => module.watchQuota(bar));

@@ -10,6 +10,7 @@ import { shortenName } from '../shared/names.js';
 import { button } from '../shared/notice.js';
 import { formatDate, formatMinute, rangeParams } from '../shared/time.js';
 import { fieldLabel } from '../filter/fields.js';
+import { fetchLoadGrowth } from './load_growth.js';
 import { writeSelection } from './query.js';
 
 /** @typedef {import('../shared/time.js').TimeRange} Range */
@@ -26,6 +27,11 @@ const NANOS_PER_MINUTE = 60e9;
 /** @param {Range} range @param {'first' | 'full'} depth @param {AbortSignal} signal @returns {Promise<AnomalyResult>} */
 export async function fetchAnomalies(range, depth, signal) {
   const { value, partial } = await fetchJson('logsql/findings', { query: '*', depth, ...rangeParams(range) }, { signal });
+  /** A card is useful without this detail. @param {Finding} finding */
+  const addLoadGrowth = async (finding) => {
+    finding.loadGrowth = await fetchLoadGrowth(finding, range.to, signal).catch(() => null);
+  };
+  if (depth === 'full') await Promise.all(value.findings.slice(0, MAX_CARDS).map(addLoadGrowth));
   return { ...value, isFullAnalysis: depth === 'full', partial };
 }
 
@@ -149,6 +155,7 @@ function describeImpact(finding, range) {
   const others = new Set(victims.map((victim) => victim.service).filter((service) => service !== operation.service));
   return [
     describeCounts(finding, range),
+    finding.loadGrowth && `load grew ${Number(finding.loadGrowth.toPrecision(2))}×`,
     operation.name && !summary.includes(operation.name) && operationName(operation),
     peer && !summary.includes(peer) && `→ ${bidiIsolate(peer)}`,
     others.size > 0 && `affects ${[...others].map(shortName).join(', ')}`,

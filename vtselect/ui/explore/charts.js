@@ -1,17 +1,18 @@
 // Explore's two charts on a shared time axis: requests with failures, and a duration heatmap. Dragging on the first sets the time range,
 // dragging on the second selects an area, and a click lists the traces of a cell.
 
-import { setParams } from '../shared/address.js';
+import { getParam, setParams } from '../shared/address.js';
 import { timeTicks, axisMax } from '../shared/chart.js';
 import { setChildren, icon, make, svg } from '../shared/dom.js';
-import { count, pluralize, duration } from '../shared/format.js';
+import { count, pluralize, duration, formatPercent } from '../shared/format.js';
 import { formatRange, formatClock, fromMs, toIso, formatMinute, toMs } from '../shared/time.js';
-import { PER_DECADE, bucketStart } from './series.js';
-import { percentileLines } from './percentile_lines.js';
+import { PER_DECADE, bucketStart, durationTicks } from './series.js';
+import { percentileLines, stepLine } from './percentile_lines.js';
 import { percent, attachPointer } from './pointer.js';
 import { SPAN_TYPES, slowThreshold, writeSelection } from './query.js';
 
 /** @typedef {import('./series.js').TimeSeries} TimeSeries */
+/** @typedef {import('./series.js').SeriesStep} SeriesStep */
 /** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
 /** @typedef {import('./query.js').Selection} Selection */
 /**
@@ -24,6 +25,11 @@ import { SPAN_TYPES, slowThreshold, writeSelection } from './query.js';
  */
 
 const SHADES = 9;
+/** The axis of the error rate reaches at least this far, so that a single failure does not look like an outage. */
+const MIN_RATE_AXIS = 0.01;
+
+/** True if the upper chart shows the share of failures instead of counts. */
+export const showsErrorRate = () => getParam('chart') === 'errors';
 
 /** @param {ExploreQuery} query @param {TimeSeries} series @returns {ChartView} */
 const createView = (query, series) => ({
@@ -69,9 +75,20 @@ const y = (view, nanos) => 1 - Math.min(1, Math.max(0, (Math.log10(Math.max(nano
 
 /** @param {ChartView} view */
 function requestChart(view) {
-  const { steps, step } = view.series;
-  const max = axisMax(Math.max(...steps.map((step) => step.all), 1));
-  /** @param {(one: import('./series.js').SeriesStep) => [number, number]} bounds */
+  const { steps, step, earlier } = view.series;
+  const isRate = showsErrorRate();
+  const height = (/** @type {SeriesStep} */ item) => (isRate ? item.failed / Math.max(item.all, 1) : item.all);
+  const successHeight = (/** @type {SeriesStep} */ item) => (isRate ? 0 : item.all - item.failed);
+  const max = axisMax(Math.max(...[...steps, ...(earlier?.steps ?? [])].map(height), isRate ? MIN_RATE_AXIS : 1));
+  const earlierLine =
+    earlier &&
+    stepLine(
+      earlier.steps,
+      step,
+      (time) => x(view, time),
+      (item) => 1 - height(item) / max,
+    );
+  /** @param {(item: SeriesStep) => [number, number]} bounds */
   const bars = (bounds) =>
     steps
       .map((item) => {
@@ -90,26 +107,26 @@ function requestChart(view) {
   const total = steps.reduce((sum, step) => sum + step.all, 0);
   const chart = make(
     'div',
-    { class: 'chart bars', role: 'img', 'aria-label': `${count(total)} ${noun} over time, failures on top` },
+    {
+      class: 'chart bars',
+      role: 'img',
+      'aria-label': isRate ? 'Error rate over time' : `${count(total)} ${noun} over time, failures on top`,
+    },
     gridLine(0),
     gridLine(1),
     svg(
       'svg',
       { viewBox: '0 0 1000 1000', preserveAspectRatio: 'none', 'aria-hidden': 'true' },
-      svg('path', { class: 'all', d: bars((step) => [0, step.all - step.failed]) }),
-      svg('path', { class: 'bad', d: bars((step) => [step.all - step.failed, step.all]) }),
+      svg('path', { class: 'all', d: bars((step) => [0, successHeight(step)]) }),
+      svg('path', { class: 'bad', d: bars((step) => [successHeight(step), height(step)]) }),
+      earlierLine && svg('path', { class: 'earlier', transform: 'scale(1000)', d: earlierLine }),
     ),
-    axisLabel(0, count(max)),
-    axisLabel(0.5, intervalLabel),
+    axisLabel(0, isRate ? formatPercent(max) : count(max)),
+    axisLabel(0.5, isRate ? 'failed' : intervalLabel),
     axisLabel(1, '0'),
   );
   attachPointer(chart, {
-    tooltip: (position) => {
-      const step = stepAt(view, position.x);
-      return step
-        ? `${formatStepTime(view, step.at)}   ${pluralize(step.all, SPAN_TYPES[view.query.of].one)}${step.failed ? `, ${count(step.failed)} failed` : ''}`
-        : '';
-    },
+    tooltip: (position) => countTooltip(view, position.x),
     click: (position) => {
       const item = stepAt(view, position.x);
       if (item) applySelection({ kind: 'area', from: fromMs(item.at), to: fromMs(item.at + step), least: 0, most: Infinity }, 'traces');
@@ -120,6 +137,17 @@ function requestChart(view) {
   return chart;
 }
 
+/** @param {ChartView} view @param {number} fraction */
+function countTooltip(view, fraction) {
+  const step = stepAt(view, fraction);
+  if (!step) return '';
+  const describe = (/** @type {SeriesStep} */ { all, failed }) =>
+    pluralize(all, SPAN_TYPES[view.query.of].one) + (failed ? `, ${count(failed)} failed (${formatPercent(failed / all)})` : '');
+  const { earlier } = view.series;
+  const before = earlier?.steps.findLast((item) => item.at <= step.at);
+  return `${formatStepTime(view, step.at)}   ${describe(step)}${before ? `   ${earlier?.label} ${describe(before)}` : ''}`;
+}
+
 /** @param {ChartView} view */
 function heatmap(view) {
   const cellLayer = svg(
@@ -127,21 +155,20 @@ function heatmap(view) {
     { viewBox: `0 0 1000 ${view.high - view.low}`, preserveAspectRatio: 'none', 'aria-hidden': 'true' },
     cells(view, view.query.select),
   );
-  const decades = [];
-  for (let decade = Math.ceil(view.low / PER_DECADE); decade * PER_DECADE <= view.high; decade++) decades.push(decade);
+  const ticks = durationTicks(view);
   const tickCount = window.innerWidth < 760 ? 4 : 9;
   const chart = make(
     'div',
     // An image cannot contain the button of the selection.
-    { class: 'chart durations', role: 'group', 'aria-label': 'Duration heatmap with lines for p50 and p95: darker means more spans' },
-    decades.map((decade) => gridLine(y(view, 10 ** decade))),
+    { class: 'chart durations', role: 'group', 'aria-label': 'Duration heatmap with lines for p50, p95 and p99: darker means more spans' },
+    ticks.map((nanos) => gridLine(y(view, nanos))),
     cellLayer,
     percentileLines(
       view.series,
       (time) => x(view, time),
       (nanos) => y(view, nanos),
     ),
-    decades.map((decade) => axisLabel(y(view, 10 ** decade), duration(10 ** decade).replace(/\.0+ /, ' '))),
+    ticks.map((nanos) => axisLabel(y(view, nanos), duration(nanos).replace(/\.0+ /, ' '))),
     timeTicks(view.query.range, tickCount).map((tick) => make('span', { class: 'x', style: { left: percent(tick.at) } }, tick.text)),
     selectionOutline(view),
   );
@@ -248,7 +275,7 @@ function cellTooltip(view, position) {
   if (!step) return '';
   const row = rowAt(view, position.y);
   const hits = step.durations.get(row) ?? 0;
-  const percentiles = step.all > 0 ? `   p50 ${duration(step.p50)}, p95 ${duration(step.p95)}` : '';
+  const percentiles = step.all > 0 ? `   p50 ${duration(step.p50)}, p95 ${duration(step.p95)}, p99 ${duration(step.p99)}` : '';
   return `${formatStepTime(view, step.at)}   ${duration(rowLowerBound(view, row))} – ${duration(bucketStart(row + view.size))}   ${pluralize(hits, SPAN_TYPES[view.query.of].one)}${percentiles}`;
 }
 

@@ -8,6 +8,7 @@ import { SERVICE, allOf } from '../shared/logsql.js';
 import { button, notice } from '../shared/notice.js';
 import { AsyncPanel } from '../shared/panel.js';
 import { bindRowKeys } from '../shared/rows.js';
+import { standardScore } from '../shared/significance.js';
 import { announce } from '../shared/toast.js';
 import { addCondition } from '../filter/bar.js';
 import { fieldLabel, formatValue } from '../filter/fields.js';
@@ -32,6 +33,8 @@ import { SPAN_TYPES, selectionFilter, writeSelection } from './query.js';
 /** With fewer spans, percentages are unreliable. */
 const MIN_SAMPLE_SIZE = 20;
 const MAX_FIELDS = 40;
+/** Among the many values of all fields, some differ by fewer standard errors through chance alone. */
+const MIN_STANDARD_SCORE = 3;
 /** Up to this many values of a field are shown together if they cover nearly all of the selection, such as three customers. */
 const MAX_GROUPED_VALUES = 3;
 
@@ -71,7 +74,7 @@ async function fetchDifferences(query, signal) {
   const perKind = getParam('kind') ? getParam('kind') === 'own' : select.kind === 'slowest';
   const selection = await selectionFilter(query, select);
   const params = { query: query.filter, selection, per: perKind ? [SERVICE, 'name'] : [], ...rangeParams(query.range) };
-  const { value, partial } = await fetchJson('logsql/differences', { ...params, few: 1 }, { signal, post: true });
+  const { value, partial } = await fetchJson('logsql/differences', { ...params, few: 1, events: 1 }, { signal, post: true });
   return { ...value, select, perKind, chosen: !query.select, params, partial };
 }
 
@@ -88,6 +91,12 @@ const FAILURE_EFFECT_FIELDS =
 /** @param {Field} field @param {Selection} select */
 const isEffect = (field, select) => select.kind === 'failed' && FAILURE_EFFECT_FIELDS.test(field.name);
 
+/** A small sample has its own warning. @param {Field} field @param {Differences} totals */
+function mayBeChance(field, { selected, rest }) {
+  if (Math.min(selected, rest) < MIN_SAMPLE_SIZE) return false;
+  return !field.top.some((value) => standardScore(value.selected / selected, selected, value.rest / rest, rest) >= MIN_STANDARD_SCORE);
+}
+
 /** Fields that duplicate others or are unique to each span. */
 const HIDDEN_FIELDS = /^(_stream|_stream_id|_time|_msg|start_time_unix_nano|end_time_unix_nano)$/;
 
@@ -97,7 +106,10 @@ function draw(body, query, result, signal) {
     return setChildren(body, emptyState({ ...query, select: null, only: '' }, signal, result.partial));
   const fields = result.fields.filter((field) => !HIDDEN_FIELDS.test(field.name));
   const defining = fields.filter((field) => definesSelection(field.name, result.select));
-  const differing = fields.filter((field) => !field.spread && !defining.includes(field) && (field.top[0]?.difference ?? 0) > 0);
+  const moreFrequent = fields.filter((field) => !field.spread && !defining.includes(field) && (field.top[0]?.difference ?? 0) > 0);
+  const byChance = moreFrequent.filter((field) => mayBeChance(field, result));
+  const differing = moreFrequent.filter((field) => !byChance.includes(field));
+  const chanceNote = byChance.length > 0 && `Differences that may be chance: ${fieldLabels(byChance)}. `;
   const ranked = [
     ...differing.filter((field) => !isEffect(field, result.select)),
     ...differing.filter((field) => isEffect(field, result.select)),
@@ -126,6 +138,7 @@ function draw(body, query, result, signal) {
       head,
       notice(
         'No value is more frequent in the selection',
+        chanceNote && make('p', {}, chanceNote),
         actionButton('Show traces', { tab: 'traces', select: writeSelection(result.select) }),
       ),
     );
@@ -152,6 +165,7 @@ function draw(body, query, result, signal) {
     make(
       'p',
       { class: 'others second' },
+      chanceNote,
       highCardinality.length > 0 && `Different on nearly every span: ${fieldLabels(highCardinality)}. `,
       defining.length > 0 && `Not compared: ${fieldLabels(defining)}, which defined the selection.`,
     ),
@@ -249,7 +263,11 @@ function row(field, value, result, name) {
     'tr',
     {},
     make('td', { class: 'field-cell second cut' }, name),
-    make('td', { class: 'value-cell cut', title: value.value }, make(strong ? 'b' : 'span', {}, formatValue(field.name, value.value))),
+    make(
+      'td',
+      { class: 'value-cell wrapped', title: value.value },
+      make(strong ? 'b' : 'span', { class: 'value-text' }, formatValue(field.name, value.value)),
+    ),
     make('td', { class: 'n' }, make(strong ? 'b' : 'span', {}, formatPercent(selected))),
     make('td', { class: 'n second' }, formatPercent(rest)),
     make('td', { class: 'pair' }, bar(selected), bar(rest)),

@@ -30,7 +30,7 @@ export function emptyState(query, signal, isPartial) {
 async function explain(query, signal) {
   /** @param {string} logsql @param {Record<string, string>} [timeParams] */
   const countSpans = async (logsql, timeParams = rangeParams(query.range)) =>
-    Number((await queryRows(`${logsql} | stats count() spans`, timeParams, { signal })).rows[0]?.spans ?? 0);
+    Number((await queryRows(`${logsql} | stats count() spans`, timeParams, { signal, auxiliary: true })).rows[0]?.spans ?? 0);
   const { parts } = currentFilter();
   const { one } = SPAN_TYPES[query.of];
   if (query.select || query.only)
@@ -48,6 +48,16 @@ async function explain(query, signal) {
       button('Remove the pipes', () => setParams({ q: joinTerms(parts) })),
       `${pluralize(found, one)} match the filter, but the pipes return no rows.`,
     );
+  if (query.of !== 'spans') {
+    const spans = await countSpans(query.typed);
+    if (spans > 0)
+      return make(
+        'p',
+        { class: 'row' },
+        button('All spans', () => setParams({ of: 'spans' })),
+        `There are ${pluralize(spans, 'span')} that are not ${one}s.`,
+      );
+  }
   // Try the query without each filter in turn, and offer the removals that give results.
   const countsWithout = await Promise.all(
     parts.slice(0, 8).map((_, index) => countSpans(allOf(joinTerms(parts.toSpliced(index, 1)) || '*', SPAN_TYPES[query.of].filter))),
@@ -65,15 +75,5 @@ async function explain(query, signal) {
       : [],
   );
   if (suggestions.length) return suggestions;
-  if (query.of !== 'spans') {
-    const spans = await countSpans(query.typed);
-    if (spans > 0)
-      return make(
-        'p',
-        { class: 'row' },
-        button('All spans', () => setParams({ of: 'spans' })),
-        `There are ${pluralize(spans, 'span')} that are not ${one}s.`,
-      );
-  }
   return latestSpanHint(query.typed, signal);
 }

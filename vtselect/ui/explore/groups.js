@@ -22,6 +22,7 @@ import { copyQueryButton } from '../shared/copy_query.js';
 import { table } from '../shared/table.js';
 import { emptyState } from './empty_state.js';
 import { listFilter } from './query.js';
+import { downloadButton } from '../shared/download.js';
 
 /** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
 /** @typedef {Record<string, string>} Row */
@@ -37,6 +38,7 @@ const COLUMNS = /** @type {Record<string, { title: string, sortField: string }>}
   failed: { title: 'Failed', sortField: 'failed_share' },
   p50: { title: 'p50', sortField: 'p50' },
   p95: { title: 'p95', sortField: 'p95' },
+  p99: { title: 'p99', sortField: 'p99' },
   time: { title: 'Total time', sortField: 'total_time' },
 });
 
@@ -72,7 +74,7 @@ async function groupQuery(query) {
   const by = groupByFields().map(quote).join(', ');
   const sortField = COLUMNS[currentOrder()]?.sortField;
   const pipes = [
-    `stats by (${by}) ${SERIES_STATS}, sum(duration) total_time`,
+    `stats by (${by}) ${SERIES_STATS}, quantile(0.99, duration) p99, sum(duration) total_time`,
     sortField === 'failed_share' && 'math failed / total as failed_share',
     `sort by (${sortField} desc${sortField === 'total' ? '' : ', total desc'}) limit ${MAX_GROUPS}`,
   ];
@@ -123,6 +125,7 @@ function drawGroups(body, query, { groups, courses, partial }, signal) {
     groups.length === MAX_GROUPS && make('span', { class: 'second' }, `top ${MAX_GROUPS}`),
     make('span', { class: 'push' }),
     button('Costliest database statements', () => setParams({ ...STATEMENTS_VIEW, select: null, only: null }), 'quiet act'),
+    downloadButton('groups', () => groups),
     copyQueryButton(async () => ({ query: await groupQuery(query), scope: query })),
   );
   if (groups.length === 0) return setChildren(body, head, emptyState(query, signal, partial));
@@ -190,6 +193,7 @@ function groupRow(row, fields, query, steps) {
     make('td', { class: `n ${failed ? 'failed' : 'second'}` }, formatPercent(failed / total)),
     make('td', { class: 'n' }, duration(row.p50 ?? '')),
     make('td', { class: 'n' }, duration(row.p95 ?? '')),
+    make('td', { class: 'n' }, duration(row.p99 ?? '')),
     make('td', { class: 'n' }, duration(row.total_time ?? '')),
     make('td', { class: 'course-cell' }, countSparkline(steps, `${count(total)} over time`)),
     make('td', { class: 'course-cell' }, durationSparkline(steps)),
@@ -199,7 +203,26 @@ function groupRow(row, fields, query, steps) {
 
 /** @param {ExploreQuery} query @param {AbortSignal} signal */
 async function fetchPipedRows(query, signal) {
-  return queryRows(`${query.filter} | ${query.pipes}`, { ...rangeParams(query.range), limit: 1000 }, { signal });
+  const run = extrapolates() ? queryTraffic : queryRows;
+  return run(`${query.filter} | ${query.pipes}`, { ...rangeParams(query.range), limit: 1000 }, { signal });
+}
+
+const extrapolates = () => getParam('extrapolate') === '1';
+
+function extrapolateSwitch() {
+  return make(
+    'button',
+    {
+      type: 'button',
+      class: 'quiet small',
+      role: 'switch',
+      'aria-checked': String(extrapolates()),
+      title: 'Counts each sampled span as the number of spans that it represents',
+      onclick: () => setParams({ extrapolate: extrapolates() ? null : '1' }),
+    },
+    make('span', { class: 'box' }, extrapolates() && icon('check')),
+    'Extrapolate',
+  );
 }
 
 /**
@@ -219,6 +242,8 @@ function drawRows(body, query, { rows: found, partial }, signal) {
     make('span', { class: 'second' }, `${pluralize(found.length, 'row')} returned${found.length === 1000 ? '; there may be more' : ''}`),
     button('Copy as JSON', () => void copyText(json, 'the rows'), 'quiet act'),
     make('span', { class: 'push' }),
+    extrapolateSwitch(),
+    downloadButton('rows', () => found),
     copyQueryButton(async () => ({ query: `${query.filter} | ${query.pipes}`, scope: query })),
   );
   return setChildren(

@@ -8,6 +8,7 @@ import { count, pluralize, formatPercent } from '../shared/format.js';
 import { SERVICE, allOf, fieldEquals } from '../shared/logsql.js';
 import { table } from '../shared/table.js';
 import { fieldLabel, formatValue } from '../filter/fields.js';
+import { formatCondition } from '../filter/parse.js';
 
 /** @typedef {import('./types.js').TraceDifferences} TraceDifferences */
 
@@ -42,7 +43,8 @@ export function drawTraceDifferences({ selected, rest, values }, body) {
 
 /** @param {TraceDifferences['values'][number]} found */
 function row({ service, also, of: { field, value }, selected, rest }) {
-  const href = pageUrl('', { q: allOf(fieldEquals(SERVICE, service), fieldEquals(field, value)), of: 'spans', sort: 'slowest' });
+  const condition = formatCondition({ field, comparison: '=', value, not: false });
+  const href = pageUrl('', { q: allOf(fieldEquals(SERVICE, service), condition), of: 'spans', sort: 'slowest' });
   return make(
     'tr',
     {},
@@ -54,7 +56,11 @@ function row({ service, also, of: { field, value }, selected, rest }) {
       also > 0 && make('span', { class: 'second' }, ` +${also}`),
     ),
     make('td', { class: 'second cut', title: fieldLabel(field) }, fieldLabel(field)),
-    make('td', { class: 'cut' }, make('a', { class: 'whole', href, title: value }, make('b', {}, formatValue(field, value)))),
+    make(
+      'td',
+      { class: 'wrapped' },
+      make('a', { class: 'whole', href, title: value }, make('b', { class: 'value-text' }, formatValue(field, value))),
+    ),
     make('td', { class: 'n' }, make('b', {}, formatPercent(selected.hits / selected.all))),
     make('td', { class: 'n second' }, formatPercent(rest.hits / rest.all)),
   );

@@ -7,18 +7,22 @@ import { bindKeys } from '../shared/keys.js';
 import { button, loadFailedNotice } from '../shared/notice.js';
 import { popupItem, popup } from '../shared/popup.js';
 import { AsyncPanel } from '../shared/panel.js';
+import { SERVICE } from '../shared/logsql.js';
+import { refreshCount } from '../shared/refresh.js';
 import { settingsEvents } from '../shared/settings.js';
 import { currentRange, refreshNow } from '../shared/time.js';
 import { filterBar } from '../filter/bar.js';
 import { splitSuggestion } from '../filter/corrections.js';
 import { isTraceQl } from '../filter/language.js';
 import { queryBox } from '../filter/query_box.js';
-import { drawCharts, drawRequests } from './charts.js';
+import { valuePicker } from '../filter/value_picker.js';
+import { drawCharts, drawRequests, showsErrorRate } from './charts.js';
+import { comparisonMenu } from './comparison.js';
 import { viewsMenu } from '../frame/views.js';
 import { copyQueryButton } from '../shared/copy_query.js';
 import { fetchCounts, fetchDurations, seriesQuery } from './series.js';
 import { eraseControl } from './erase_control.js';
-import { fetchSummary, summaryLine, selectLine } from './summary.js';
+import { fetchSummary, summaryLine, selectLine, showEarlierSummary } from './summary.js';
 import { AnomalyPanel } from './anomaly_panel.js';
 import { SPAN_TYPES, currentQuery, suggestionScope } from './query.js';
 import { createSpanTypeDetector } from './span_type.js';
@@ -69,10 +73,11 @@ const hasTraceQl = () => isTraceQl(getParam('q'));
 /** Shows the numbers, charts and tabs for a LogsQL filter. @param {HTMLElement} root @param {AbortSignal} signal */
 function openLogsQl(root, signal) {
   const summaryPanel = new AsyncPanel(make('div', { class: 'facts-numbers' }), signal);
+  const earlierPanel = new AsyncPanel(make('div', {}), signal);
   const select = make('div', { class: 'facts-select small' });
   const charts = new AsyncPanel(make('div', { class: 'charts' }), signal);
   const anomalies = new AnomalyPanel(signal);
-  const overlays = { ...anomalies.marks, tools: chartTools() };
+  const overlays = { ...anomalies.marks, tools: make('div', { class: 'chart-tools small' }) };
   const tabs = make('nav', { class: 'line tabs explore-tabs', 'aria-label': 'Views' });
   const view = make('section', { class: 'view' });
   const errorBox = make('pre', { class: 'refused mono', role: 'alert' });
@@ -80,6 +85,7 @@ function openLogsQl(root, signal) {
     root,
     errorBox,
     make('div', { class: 'line facts' }, summaryPanel.element, select, viewsMenu()),
+    earlierPanel.element,
     anomalies.cards.element,
     charts.element,
     tabs,
@@ -89,7 +95,12 @@ function openLogsQl(root, signal) {
   // The other panels evaluate the same filter over the whole range, and would slow down a list that has to scan.
   const showTab = createTabSwitcher(view, signal, (state) => {
     if (state === 'stopped') spanTypeDetector.cancel();
-    for (const [name, panel] of Object.entries({ Totals: summaryPanel, Charts: charts, Anomalies: anomalies })) {
+    for (const [name, panel] of Object.entries({
+      Totals: summaryPanel,
+      'Earlier totals': earlierPanel,
+      Charts: charts,
+      Anomalies: anomalies,
+    })) {
       if (state === 'idle') panel.resume();
       else panel.pause(state === 'stopped' ? `${name} were stopped with the search.` : `${name} load after the search.`);
     }
@@ -108,7 +119,7 @@ function openLogsQl(root, signal) {
   const draw = () => {
     const query = currentQuery();
     document.title = titleOf(query);
-    const base = [query.filter, query.range];
+    const base = [query.filter, query.range, refreshCount()];
     ifChanged(
       'facts',
       base,
@@ -124,12 +135,15 @@ function openLogsQl(root, signal) {
         )),
     );
     ifChanged('select', [base, query.select], () => setChildren(select, selectLine(query)));
-    loadCharts(charts, query, ifChanged, base, overlays);
-    ifChanged('noticed', [query.range, query.typed], () => anomalies.show(query, summaryLoaded));
+    const compared = [base, getParam('compare')];
+    ifChanged('earlier', compared, () => showEarlierSummary(earlierPanel, query));
+    ifChanged('tools', ['chart', 'compare'].map(getParam), () => setChildren(overlays.tools, chartTools()));
+    loadCharts(charts, query, ifChanged, compared, overlays);
+    ifChanged('noticed', [query.range, query.typed, refreshCount()], () => anomalies.show(query, summaryLoaded));
     ifChanged('tabs', [location.search], () => drawTabs(tabs));
     ifChanged(
       'tab',
-      [base, query.pipes, query.select, query.only, ...['tab', 'sort', 'order', 'columns', 'by', 'kind'].map(getParam)],
+      [base, query.pipes, query.select, query.only, ...['tab', 'sort', 'order', 'columns', 'by', 'kind', 'extrapolate'].map(getParam)],
       () => void showTab(query),
     );
   };
@@ -214,14 +228,17 @@ function titleOf(query) {
 /** @type {{ key: string, found: import('./series.js').TimeSeries } | null} */
 let cachedSeries = null;
 
-/** Buttons that show the chart data as a table and copy its query. */
+/** Buttons that change the charts, show their data as a table and copy its query. */
 function chartTools() {
   const showNumbers = async () => {
     const { showTable } = await import('./series_table.js');
     if (cachedSeries) showTable(currentQuery(), cachedSeries.found);
   };
   const getQuery = async () => ({ query: seriesQuery(currentQuery()), scope: currentQuery() });
-  return make('div', { class: 'chart-tools small' }, button('Table', showNumbers, 'quiet second'), copyQueryButton(getQuery));
+  const isRate = showsErrorRate();
+  const rateToggle = button('Error rate', () => setParams({ chart: isRate ? null : 'errors' }), `quiet ${isRate ? 'act' : 'second'}`);
+  rateToggle.setAttribute('aria-pressed', String(isRate));
+  return [rateToggle, comparisonMenu(), button('Table', showNumbers, 'quiet second'), copyQueryButton(getQuery)];
 }
 
 /**
@@ -234,7 +251,7 @@ function chartTools() {
  */
 function loadCharts(charts, query, ifChanged, base, overlays) {
   const key = keyOf(base);
-  ifChanged('charts', [base, query.select], () => {
+  ifChanged('charts', [base, query.select, showsErrorRate()], () => {
     const cached = cachedSeries?.key === key && charts.body.hasChildNodes() ? cachedSeries.found : null;
     void charts.show(
       async (requestSignal) => {
@@ -262,7 +279,7 @@ function drawFilterLine(top, signal) {
   const chips = filterBar({ within: scope, hint: 'Filter by a word, service, name or any field' }, signal);
   const spanTypeButton = make('button', { type: 'button', class: 'quiet' });
   const asText = make('button', { type: 'button', class: 'quiet act', onclick: () => editAsText() }, 'Edit as query');
-  // The type in the URL may have been detected for an earlier filter, so it does not tell what the user wants.
+  // The type in the URL may come from a link or an earlier filter, so it does not tell what the user wants.
   let hasChosenSpanType = false;
   popup(
     spanTypeButton,
@@ -274,7 +291,7 @@ function drawFilterLine(top, signal) {
             close();
             refreshNow();
             hasChosenSpanType = true;
-            setParams({ of: kind });
+            setParams({ of: kind, auto: null });
           },
           { on: currentQuery().of === kind },
         ),
@@ -282,11 +299,12 @@ function drawFilterLine(top, signal) {
     'Span type',
   );
   const erase = eraseControl(signal);
-  const showChips = () => setChildren(top, chips, spanTypeButton, asText, erase);
+  const pickers = [valuePicker('Service', SERVICE, ['name']), valuePicker('Operation', 'name')];
+  const showChips = () => setChildren(top, chips, pickers, spanTypeButton, asText, erase);
   /** A hand-written query says itself which spans it wants. @param {string} text */
   const run = (text) => {
     const spanType = text && !isTraceQl(text) ? 'spans' : null;
-    setParams(hasChosenSpanType ? { q: text } : { q: text, of: spanType });
+    setParams(hasChosenSpanType ? { q: text } : { q: text, of: spanType, auto: null });
   };
   const editAsText = () => {
     const box = queryBox({ scope, run, onLeave: showChips }, signal);

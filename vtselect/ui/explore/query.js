@@ -7,6 +7,7 @@ import { allOf } from '../shared/logsql.js';
 import { parseUrlTime, toIso, currentRange, rangeParams } from '../shared/time.js';
 import { currentFilter } from '../filter/bar.js';
 import { joinTerms } from '../filter/parse.js';
+import { refreshCount } from '../shared/refresh.js';
 
 /** @typedef {import('../shared/time.js').TimeRange} TimeRange */
 /**
@@ -42,7 +43,8 @@ export const SPAN_TYPES = /** @type {const} */ ({
 /** @returns {ExploreQuery} */
 export function currentQuery() {
   const { parts, pipes } = currentFilter();
-  const param = getParam('of');
+  // `of` is the user's choice, and `auto` the detected type.
+  const param = getParam('of') || (pipes ? '' : getParam('auto'));
   const typed = joinTerms(parts) || '*';
   // Root spans describe the system as its users see it. A filter usually concerns a service further down.
   const rootType = getParam('background') === 'hidden' ? 'entries' : 'roots';
@@ -63,8 +65,7 @@ export function currentQuery() {
 
 /** The spans that a new filter would apply to, which are the source of suggestions. @param {ExploreQuery} query */
 export function suggestionScope(query) {
-  const isDefaultRoots = (query.of === 'roots' || query.of === 'entries') && !getParam('of');
-  return { query: isDefaultRoots ? SPAN_TYPES.runs.filter : query.filter, range: query.range };
+  return { query: getParam('of') ? query.filter : query.typed, range: query.range };
 }
 
 /** @param {string} text @returns {Selection | null} */
@@ -94,7 +95,7 @@ const p95Cache = new Map();
 
 /** The 95th percentile of the duration. @param {ExploreQuery} query @returns {Promise<number>} Nanoseconds */
 export function slowThreshold(query) {
-  const key = JSON.stringify([query.filter, rangeParams(query.range)]);
+  const key = JSON.stringify([query.filter, rangeParams(query.range), refreshCount()]);
   const cached = p95Cache.get(key);
   if (cached) return cached;
   const found = queryTraffic(`${query.filter} | stats quantile(0.95, duration) p95`, rangeParams(query.range)).then(
@@ -130,6 +131,7 @@ export const MAX_LISTED_TRACES = 10_000;
 export async function countTraces(filter, query, signal) {
   const found = await queryRows(`${filter} | stats count_uniq(trace_id) limit ${MAX_LISTED_TRACES} traces`, rangeParams(query.range), {
     signal,
+    auxiliary: true,
   });
   return Number(found.rows[0]?.traces ?? 0);
 }

@@ -36,6 +36,12 @@ const MIN_RETRIED_WINDOW_MS = 10_000;
 /** True for a timeout or an exceeded memory limit. @param {unknown} error */
 const isTooExpensive = (error) => error instanceof ApiError && (error.status === 503 || error.status === 422);
 
+/**
+ * Only the oldest window also matches spans that started before it. In the others, they would be listed ahead of newer ones.
+ * @param {TimeWindow} window @param {TimeWindow} range
+ */
+export const overlapParam = (window, range) => (window.from > range.from ? 'false' : null);
+
 /** @template T */
 export class TraceScan {
   /** The first traces of the covered range, in the order of the list. @type {T[]} */

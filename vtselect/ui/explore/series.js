@@ -4,17 +4,22 @@ import { queryTraffic } from '../shared/api.js';
 import { timeStep } from '../shared/chart.js';
 import { serializeDuration } from '../shared/format.js';
 import { parseTime, rangeParams, toMs } from '../shared/time.js';
+import { earlierPeriod } from './comparison.js';
 
 /** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
 /**
- * @typedef {{ at: number, all: number, failed: number, p50: number, p95: number, durations: Map<number, number> }} SeriesStep
- *   `at`: milliseconds; `p50`, `p95`: nanoseconds, 0 if unknown; `durations`: span counts, keyed by the first bucket of a heatmap row
+ * @typedef {{ at: number, all: number, failed: number, p50: number, p95: number, p99: number, durations: Map<number, number> }} SeriesStep
+ *   `at`: milliseconds; `p50`, `p95`, `p99`: nanoseconds, 0 if unknown; `durations`: span counts, keyed by the first bucket of a heatmap row
  */
 /** @typedef {{ low: number, high: number, size: number }} DurationAxis Heatmap rows as bucket indexes: start, end, and buckets per row */
-/** @typedef {DurationAxis & { step: number, steps: SeriesStep[], partial: boolean }} TimeSeries `step`: milliseconds */
+/** @typedef {{ label: string, steps: SeriesStep[] }} EarlierSeries The compared period, moved to the times of the range */
+/**
+ * @typedef {DurationAxis & { step: number, steps: SeriesStep[], earlier: EarlierSeries | null, partial: boolean }} TimeSeries
+ *   `step`: milliseconds
+ */
 
 const TARGET_STEPS = 60;
-const PERCENTILE_STATS = ', quantile(0.5, duration) p50, quantile(0.95, duration) p95';
+const PERCENTILE_STATS = ', quantile(0.5, duration) p50, quantile(0.95, duration) p95, quantile(0.99, duration) p99';
 /** Number of buckets per power of ten. */
 export const PER_DECADE = 18;
 
@@ -36,22 +41,24 @@ export const seriesQuery = (query) => statsQuery(query, `${PERCENTILE_STATS}, hi
 /** Fetches the counts and the range of durations. @param {ExploreQuery} query @param {AbortSignal} signal @returns {Promise<TimeSeries>} */
 export async function fetchCounts(query, signal) {
   // Zero durations would stretch the axis, so they are excluded from the minimum. They fall into the lowest row.
-  const found = await queryTraffic(
-    statsQuery(query, ', min(duration) if (duration:>0) least, max(duration) most'),
-    rangeParams(query.range),
-    {
-      signal,
-    },
-  );
-  const [min, max] = [found.rows.map((row) => Number(row.least) || Infinity), found.rows.map((row) => Number(row.most))];
-  const none = () => new Map();
-  return {
-    ...parseSeries(query, found, none),
-    ...durationAxis(
-      min.reduce((a, b) => Math.min(a, b), Infinity),
-      max.reduce((a, b) => Math.max(a, b), 0),
-    ),
-  };
+  const logsql = statsQuery(query, ', min(duration) if (duration:>0) least, max(duration) most');
+  const [found, earlier] = await Promise.all([queryTraffic(logsql, rangeParams(query.range), { signal }), fetchEarlier(query, signal)]);
+  const earlierDurations = earlier?.steps.flatMap((step) => step.p95 || []) ?? [];
+  const min = Math.min(...found.rows.map((row) => Number(row.least) || Infinity), ...earlierDurations);
+  const max = Math.max(0, ...found.rows.map((row) => Number(row.most)), ...earlierDurations);
+  const partial = found.partial || Boolean(earlier?.partial);
+  return { ...parseSeries(query, found, noDurations), ...durationAxis(min, max), earlier, partial };
+}
+
+const noDurations = () => new Map();
+
+/** @param {ExploreQuery} query @param {AbortSignal} signal */
+async function fetchEarlier(query, signal) {
+  const period = earlierPeriod(query);
+  if (!period) return null;
+  const found = await queryTraffic(statsQuery(query, PERCENTILE_STATS), rangeParams(period.query.range), { signal, auxiliary: true });
+  const { steps, partial } = parseSeries(period.query, found, noDurations);
+  return { label: period.label, steps: steps.map((step) => ({ ...step, at: step.at + period.offsetMs })), partial };
 }
 
 /**
@@ -62,11 +69,10 @@ export async function fetchCounts(query, signal) {
  * @returns {Promise<TimeSeries>}
  */
 export async function fetchDurations(query, signal, counts) {
-  const { low, high, size } = counts;
   if (counts.steps.every((step) => step.all === 0)) return counts;
   const shorter = rowBounds(counts).map((bucket, index) => `, count() if (duration:<${Math.ceil(bucketStart(bucket))}) d${index}`);
   const found = await queryTraffic(statsQuery(query, PERCENTILE_STATS + shorter.join('')), rangeParams(query.range), { signal });
-  return { ...parseSeries(query, found, (row) => countsPerRow(row, counts)), low, high, size };
+  return { ...counts, ...parseSeries(query, found, (row) => countsPerRow(row, counts)), partial: counts.partial || found.partial };
 }
 
 /** Lower bounds of all rows but the first. @param {DurationAxis} axis */
@@ -94,6 +100,7 @@ function parseSeries(query, { rows: found, partial }, readDurations) {
     failed: Number(row.failed),
     p50: Number(row.p50) || 0,
     p95: Number(row.p95) || 0,
+    p99: Number(row.p99) || 0,
     durations: readDurations(row),
   }));
   return { step, partial, steps: fillGaps(steps, step, query.range) };
@@ -113,7 +120,7 @@ function fillGaps(found, step, range) {
   const [from, to] = [toMs(range.from), toMs(range.to)];
   // Align the steps with those of the server.
   for (let time = first + Math.floor((from - first) / step) * step; time < to; time += step) {
-    steps.push(byTime.get(time) ?? { at: time, all: 0, failed: 0, p50: 0, p95: 0, durations: new Map() });
+    steps.push(byTime.get(time) ?? { at: time, all: 0, failed: 0, p50: 0, p95: 0, p99: 0, durations: new Map() });
   }
   return steps;
 }
@@ -130,4 +137,17 @@ export function durationAxis(min, max) {
   const size = [1, 2, 3, 6, 9].find((candidate) => (to - from) / candidate <= 30) ?? 18;
   const low = Math.floor(from / size) * size;
   return { low, high: Math.max(Math.ceil(to / size) * size, low + 12 * size), size };
+}
+
+/** Round durations for the labels of an axis: at least two, and few enough for a low chart. @param {DurationAxis} axis */
+export function durationTicks({ low, high }) {
+  const decades = (high - low) / PER_DECADE;
+  let factors = [1];
+  if (decades < 3) factors = [1, 3];
+  if (decades < 1.8) factors = [1, 2, 5];
+  if (decades < 1) factors = [1, 2, 3, 5];
+  const ticks = [];
+  for (let decade = Math.floor(low / PER_DECADE); decade * PER_DECADE <= high; decade += Math.ceil(decades / 7))
+    ticks.push(...factors.map((factor) => factor * 10 ** decade));
+  return ticks.filter((nanos) => nanos >= bucketStart(low) && nanos <= bucketStart(high));
 }

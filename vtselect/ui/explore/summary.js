@@ -2,18 +2,20 @@
 
 import { queryTraffic } from '../shared/api.js';
 import { setParams } from '../shared/address.js';
-import { make } from '../shared/dom.js';
-import { count, duration, rate, parseDuration, formatPercent } from '../shared/format.js';
+import { make, setChildren } from '../shared/dom.js';
+import { count, duration, rate, parseDuration, formatPercent, pluralize } from '../shared/format.js';
 import { popup } from '../shared/popup.js';
+import { SERIES_STATS } from '../shared/series.js';
 import { formatRange, parseTime, parseRange, rangeSeconds, rangeParams } from '../shared/time.js';
+import { earlierPeriod } from './comparison.js';
 import { SPAN_TYPES, writeSelection } from './query.js';
 
 /** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
-/** @typedef {{ total: number, failed: number, p50: number, p95: number, partial: boolean }} SummaryStats */
+/** @typedef {{ total: number, failed: number, p50: number, p95: number, p99: number, partial: boolean }} SummaryStats */
 
 /** @param {ExploreQuery} query @param {AbortSignal} signal @returns {Promise<SummaryStats>} */
 export async function fetchSummary(query, signal) {
-  const logsql = `${query.filter} | stats count() total, count() if (status_code:=2) failed, quantile(0.5, duration) p50, quantile(0.95, duration) p95`;
+  const logsql = `${query.filter} | stats ${SERIES_STATS}, quantile(0.99, duration) p99`;
   const {
     rows: [row],
     partial,
@@ -23,6 +25,7 @@ export async function fetchSummary(query, signal) {
     failed: Number(row?.failed ?? 0),
     p50: Number(row?.p50 ?? 0),
     p95: Number(row?.p95 ?? 0),
+    p99: Number(row?.p99 ?? 0),
     partial,
   };
 }
@@ -46,7 +49,25 @@ export function summaryLine(query, stats) {
     ),
     stats.total > 0 && percentile('p50', stats.p50),
     stats.total > 0 && percentile('p95', stats.p95),
+    stats.total > 0 && percentile('p99', stats.p99),
   ];
+}
+
+/** Shows the numbers of the compared period, if there is one. @param {import('../shared/panel.js').AsyncPanel} panel @param {ExploreQuery} query */
+export function showEarlierSummary(panel, query) {
+  const period = earlierPeriod(query);
+  if (!period) return panel.clear();
+  /** @param {SummaryStats} stats @param {HTMLElement} body */
+  const draw = ({ total, failed, p50, p95, p99 }, body) => {
+    const numbers = [pluralize(total, SPAN_TYPES[query.of].one)];
+    if (total > 0)
+      numbers.push(`${formatPercent(failed / total)} failed`, `p50 ${duration(p50)}`, `p95 ${duration(p95)}`, `p99 ${duration(p99)}`);
+    setChildren(
+      body,
+      make('p', { class: 'earlier-summary', title: formatRange(period.query.range) }, `Same time ${period.label}: ${numbers.join(' · ')}`),
+    );
+  };
+  void panel.show((signal) => fetchSummary(period.query, signal), draw);
 }
 
 /** @param {ExploreQuery} query */

@@ -6,6 +6,7 @@ import { rangeParams, toIso } from '../shared/time.js';
 import { withoutStrings } from '../filter/language.js';
 import { MAX_LISTED_TRACES, listFilter } from './query.js';
 import { fetchRoutedOperations } from './routed_operations.js';
+import { overlapParam } from './scan.js';
 
 /** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
 /** @typedef {import('./types.js').ListedTrace} ListedTrace */
@@ -40,10 +41,15 @@ export function logsQlSearch(query, { order, columns }) {
    * @param {string} filter @param {ListedTrace[]} traces @param {AbortSignal} signal
    */
   const readRanks = async (filter, traces, signal) => {
-    const outside = traces.filter(({ match }) => match && (BigInt(match.start) < range.from || BigInt(match.start) >= range.to));
+    const outside = traces.filter(
+      ({ match }) => match && (BigInt(match.start) + BigInt(match.duration) < range.from || BigInt(match.start) >= range.to),
+    );
     if (outside.length === 0) return;
     const spans = allOf(filter, `trace_id:in(${outside.map((trace) => trace.trace_id).join(',')})`);
-    const { rows } = await queryRows(`${spans} | stats by (trace_id) max(duration) longest`, rangeParams(range), { signal });
+    const { rows } = await queryRows(`${spans} | stats by (trace_id) max(duration) longest`, rangeParams(range), {
+      signal,
+      auxiliary: true,
+    });
     for (const row of rows) ranks.set(row.trace_id ?? '', Number(row.longest));
   };
 
@@ -56,7 +62,7 @@ export function logsQlSearch(query, { order, columns }) {
     rank: isSlowest ? (trace) => ranks.get(trace.trace_id) ?? matchDuration(trace) : null,
     async read(window, limit, signal) {
       const filter = await listFilter(query);
-      const params = { query: filter, ...rangeParams(window), time, order, limit, column: columns };
+      const params = { query: filter, ...rangeParams(window), overlap: overlapParam(window, range), time, order, limit, column: columns };
       const { value, partial } = await fetchJson('logsql/traces', params, { signal });
       /** @type {ListedTrace[]} */
       const listed = value.traces;

@@ -5,16 +5,17 @@ import { axisMax, timeStep, timeTicks } from '../shared/chart.js';
 import { colorIndex } from '../shared/color.js';
 import { make, setChildren, svg } from '../shared/dom.js';
 import { count, duration, formatPercent, pluralize, serializeDuration } from '../shared/format.js';
-import { notice, toSentence, unreadableNotice } from '../shared/notice.js';
+import { notice, unreadableNotice } from '../shared/notice.js';
 import { numericColumns, table } from '../shared/table.js';
-import { rangeParams, toMs } from '../shared/time.js';
+import { fromMs, rangeParams, toIso, toMs } from '../shared/time.js';
 import { announce } from '../shared/toast.js';
 import { withoutStrings } from '../filter/language.js';
 import { attributeText, describeAttributes } from './traceql_values.js';
+import { downloadButton } from '../shared/download.js';
 
 /** @typedef {import('../shared/time.js').TimeRange} TimeRange */
 /** @typedef {{ labels: import('./types.js').TempoAttribute[], points: { at: number, value: number }[] }} Series `at` in milliseconds */
-/** @typedef {{ series: Series[], step: number, range: TimeRange, warning: string, partial: boolean }} MetricsResult */
+/** @typedef {{ series: Series[], step: number, range: TimeRange, partial: boolean }} MetricsResult */
 /** @typedef {{ columns: string[], rows: (Series & { cells: string[] })[] }} Legend */
 /** @typedef {(value: number) => string} Format */
 
@@ -40,8 +41,7 @@ export async function fetchMetrics(query, range, signal) {
       // The server adds the interval before the range.
       .filter((point) => point.at > toMs(range.from) && Number.isFinite(point.value) && !(isZeroEmpty && point.value === 0)),
   }));
-  const warning = value.status === 'PARTIAL' && !partial ? (value.message ?? '') : '';
-  return { series: series.filter(({ points }) => points.length > 0), step, range, warning, partial };
+  return { series: series.filter(({ points }) => points.length > 0), step, range, partial };
 }
 
 /** @param {HTMLElement} body @param {string} query @param {MetricsResult} result */
@@ -68,17 +68,21 @@ export function drawMetrics(body, query, result) {
   );
   return setChildren(
     body,
-    result.warning && make('p', { class: 'note warning' }, toSentence(result.warning)),
     make(
       'div',
       { class: 'tab-line' },
       make('h1', {}, title),
       make('span', { class: 'second' }, `${subject}, in intervals of ${duration(result.step * 1e6)}`),
+      make('span', { class: 'push' }),
+      downloadButton('series', () => allRows.flatMap(downloadRows)),
     ),
     lineChart(rows, colors, result, format),
     table('series', ['Series', ...numericColumns(...columns)], legendRows),
   );
 }
+
+/** @param {Series} series */
+const downloadRows = (series) => series.points.map(({ at, value }) => ({ series: seriesName(series), time: toIso(fromMs(at)), value }));
 
 /** The response has no unit. It is known only for a single function of the duration. @param {string} query @returns {Format} */
 function valueFormat(query) {

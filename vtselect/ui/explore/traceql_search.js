@@ -8,10 +8,12 @@ import { duration, pluralize } from '../shared/format.js';
 import { nameLabel, operationLabel } from '../shared/names.js';
 import { notice, unreadableNotice } from '../shared/notice.js';
 import { table } from '../shared/table.js';
-import { formatDateTime, formatZone, toMs } from '../shared/time.js';
+import { formatDateTime, formatZone, toIso, toMs } from '../shared/time.js';
 import { announce } from '../shared/toast.js';
 import { withoutStrings } from '../filter/language.js';
-import { describeAttributes } from './traceql_values.js';
+import { attributeColumns, describeAttributes } from './traceql_values.js';
+import { overlapParam } from './scan.js';
+import { downloadButton } from '../shared/download.js';
 
 /** @typedef {import('./types.js').TempoTrace} TempoTrace */
 /** @typedef {import('../shared/time.js').TimeRange} TimeRange */
@@ -32,7 +34,8 @@ export function traceQlSearch(query, range) {
     async read(window, wanted, signal) {
       const maxLimit = (await serverInfo()).limits?.traces || Infinity;
       const limit = Math.min(wanted, maxLimit);
-      const { value, partial } = await fetchJson('tempo/api/search', { q: query, ...toSeconds(window), limit }, { signal });
+      const params = { q: query, ...toSeconds(window), overlap: overlapParam(window, range), limit };
+      const { value, partial } = await fetchJson('tempo/api/search', params, { signal });
       const traces = value.traces ?? [];
       return { traces, more: traces.length >= limit, maxLimit, partial };
     },
@@ -52,8 +55,9 @@ function longestMatch(trace, range) {
   const { start, end } = toSeconds(range);
   const spans = (trace.spanSets ?? []).flatMap((set) => set.spans ?? []);
   const inRange = spans.filter((span) => {
-    const second = Number(BigInt(span.startTimeUnixNano ?? 0) / 1_000_000_000n);
-    return start <= second && second <= end;
+    const spanStart = BigInt(span.startTimeUnixNano ?? 0);
+    const spanEnd = spanStart + BigInt(span.durationNanos ?? 0);
+    return start <= spanEnd / 1_000_000_000n && spanStart / 1_000_000_000n <= end;
   });
   const durations = (/** @type {typeof spans} */ list) => list.map((span) => Number(span.durationNanos ?? 0));
   return inRange.length > 0 ? Math.max(...durations(inRange)) : Math.min(...durations(spans));
@@ -68,7 +72,14 @@ export function drawTraces(body, { traces, isDone, hasAll, partial, search: { ra
   if (isDone) announce(title);
   return setChildren(
     body,
-    make('div', { class: 'tab-line' }, make('h1', {}, title), make('span', { class: 'second' }, 'TraceQL search')),
+    make(
+      'div',
+      { class: 'tab-line' },
+      make('h1', {}, title),
+      make('span', { class: 'second' }, 'TraceQL search'),
+      make('span', { class: 'push' }),
+      downloadButton('spans', () => traces.flatMap(downloadRows)),
+    ),
     make(
       'div',
       { class: 'scroll' },
@@ -86,6 +97,21 @@ export function drawTraces(body, { traces, isDone, hasAll, partial, search: { ra
       ),
     ),
   );
+}
+
+/** One row per listed span. @param {TempoTrace} trace */
+function downloadRows(trace) {
+  const spans = (trace.spanSets ?? []).flatMap((set) => set.spans ?? []);
+  return spans.map((span) => ({
+    trace_id: trace.traceID.padStart(32, '0'),
+    root_service: trace.rootServiceName,
+    root_name: trace.rootTraceName,
+    span_id: span.spanID,
+    span_name: span.name,
+    span_start: toIso(BigInt(span.startTimeUnixNano ?? 0)),
+    duration_ns: Number(span.durationNanos ?? 0),
+    ...attributeColumns(span.attributes),
+  }));
 }
 
 /** @param {TempoTrace} trace */

@@ -10,3 +10,7 @@ export function attributeText({ value }) {
 
 /** `status = error, kind = client`. @param {TempoAttribute[]} [attributes] */
 export const describeAttributes = (attributes = []) => attributes.map((item) => `${item.key} = ${attributeText(item)}`).join(', ');
+
+/** The values by key. @param {import('./types.js').TempoAttribute[]} [attributes] */
+export const attributeColumns = (attributes = []) =>
+  Object.fromEntries(attributes.map((attribute) => [attribute.key, attributeText(attribute)]));

@@ -8,7 +8,7 @@ import { operationLabel } from '../shared/names.js';
 import { button } from '../shared/notice.js';
 import { bindRowKeys } from '../shared/rows.js';
 import { announce } from '../shared/toast.js';
-import { formatDateTime, formatZone } from '../shared/time.js';
+import { formatDateTime, formatZone, toIso } from '../shared/time.js';
 import { fieldPicker } from '../filter/field_picker.js';
 import { fieldLabel, formatValue } from '../filter/fields.js';
 import { copyQueryButton } from '../shared/copy_query.js';
@@ -18,6 +18,7 @@ import { countTraces, describeTraceCount, listFilter } from './query.js';
 import { TraceScan } from './scan.js';
 import { ScanPanel } from './scan_panel.js';
 import { PAGE_SIZE, logsQlSearch, matchDuration, traceDuration } from './trace_search.js';
+import { downloadButton } from '../shared/download.js';
 
 /** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
 /** @typedef {import('./types.js').ListedTrace} ListedTrace */
@@ -150,6 +151,7 @@ class TraceList {
         ? make('a', { class: 'button', href: pageUrl('compare', { a, b }) }, 'Compare')
         : a && make('span', { class: 'second' }, 'Select a second trace to compare'),
       make('span', { class: 'push' }),
+      downloadButton('traces', () => this.scan.traces.map(downloadRow)),
       copyQueryButton(async () => ({ query: await listFilter(this.query), scope: this.query })),
     );
   }
@@ -267,6 +269,23 @@ function sortPagesByStart(traces) {
   for (let first = 0; first < traces.length; first += PAGE_SIZE)
     sorted.push(...traces.slice(first, first + PAGE_SIZE).sort((a, b) => Number(BigInt(b.start) - BigInt(a.start))));
   return sorted;
+}
+
+/** @param {ListedTrace} trace */
+function downloadRow(trace) {
+  return {
+    trace_id: trace.trace_id,
+    start: toIso(BigInt(trace.start)),
+    root_service: trace.root?.service,
+    root_name: trace.root?.name,
+    duration_ns: traceDuration(trace),
+    spans: trace.spans,
+    failed_spans: trace.failed,
+    match_service: trace.match?.service,
+    match_name: trace.match?.name,
+    match_duration_ns: trace.match?.duration,
+    ...trace.match?.columns,
+  };
 }
 
 /** A bar with one segment per service, sized by span count. @param {ListedTrace} trace @param {Map<string, number>} colors */

@@ -130,6 +130,8 @@ export interface Finding {
   victims: Operation[];
   missing_calls: { name: string; peer: string | null }[];
   evidence: Finding[];
+  /** Added by the UI: see `fetchLoadGrowth`. */
+  loadGrowth?: number | null;
   example: Example | null;
 }
 

@@ -27,7 +27,9 @@ export async function wordSuggestions(query, signal) {
   const alternatives = fields.map((field) => parts.with(wordIndex, parseTerm(`${quote(field)}:${word}`)));
   /** Returns 0 if the query fails, for example because of another bare word. @param {string} logsql */
   const countSpans = async (logsql) => {
-    const found = await queryRows(`${logsql} | stats count() spans`, rangeParams(query.range), { signal }).catch(() => null);
+    const found = await queryRows(`${logsql} | stats count() spans`, rangeParams(query.range), { signal, auxiliary: true }).catch(
+      () => null,
+    );
     return Number(found?.rows[0]?.spans ?? 0);
   };
   const found = await Promise.all(alternatives.map((terms) => countSpans(allOf(joinTerms(terms), typeFilter))));

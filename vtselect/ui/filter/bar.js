@@ -10,6 +10,7 @@ import { FilterField } from './field.js';
 import { joinTerms, parseFilter, parseTerm, formatCondition } from './parse.js';
 import { describeTerm, termLabels } from './describe.js';
 import { parseWordSearch } from './word.js';
+import { parseTag } from './tags.js';
 
 /** @typedef {import('./parse.js').FilterTerm} FilterTerm */
 /** @typedef {import('./parse.js').Condition} Condition */
@@ -28,7 +29,10 @@ export function currentFilter() {
  */
 export function setFilter(parts, off = currentFilter().off, extraParams = {}) {
   refreshNow();
-  setParams({ q: joinTerms(parts, currentFilter().pipes), off: joinTerms(off), ...extraParams });
+  const before = currentFilter();
+  // The span type that Explore detected for a filter also suits a narrower one.
+  const isNarrower = before.parts.every((term) => parts.some(({ text }) => text === term.text));
+  setParams({ q: joinTerms(parts, before.pipes), off: joinTerms(off), auto: isNarrower ? getParam('auto') : null, ...extraParams });
 }
 
 /** Adds a condition to the filter in the URL, unless it is already there. @param {Condition} condition */
@@ -99,16 +103,17 @@ function chipLabel(term) {
 function chip(term, actions) {
   const { condition } = term;
   const search = parseWordSearch(term.text);
+  const alternatives = search ?? parseTag(term.text);
   const negated = condition
     ? formatCondition({ ...condition, not: !condition.not })
-    : search && (search.not ? term.text.slice(1) : `!${term.text}`);
+    : alternatives && (alternatives.not ? term.text.slice(1) : `!${term.text}`);
   const text = make('button', { type: 'button', title: term.text }, chipLabel(term));
   popup(
     text,
     (close) => [
       search && make('p', { class: 'popup-title searched' }, `In ${search.fields.map(fieldLabel).join(', ')}`),
       negated &&
-        popupItem((condition ?? search)?.not ? 'Include matches' : 'Exclude matches', () => {
+        popupItem((condition ?? alternatives)?.not ? 'Include matches' : 'Exclude matches', () => {
           close();
           actions.replace(parseTerm(negated));
         }),

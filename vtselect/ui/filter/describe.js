@@ -2,6 +2,7 @@
 
 import { fieldLabel, formatValue } from './fields.js';
 import { wordFromRegExp, parseWordSearch } from './word.js';
+import { parseTag } from './tags.js';
 
 /** @typedef {import('./parse.js').FilterTerm} FilterTerm */
 
@@ -12,10 +13,12 @@ const OPERATOR_LABELS = { '=': ['=', '≠'], '~': ['matches', 'does not match'],
 
 /**
  * Returns null if only LogsQL can express the term.
- * @param {FilterTerm} one
+ * @param {FilterTerm} term
  * @returns {{ name: string, sign: string, value: string } | null}
  */
-export function termLabels({ text, condition }) {
+export function termLabels(term) {
+  const { text } = term;
+  const condition = term.condition ?? parseTag(text);
   if (!condition) {
     const [caller, search] = [CALLED_BY.exec(text)?.[1], parseWordSearch(text)];
     if (search) return { name: 'text', sign: search.not ? 'does not contain' : 'contains', value: search.word };

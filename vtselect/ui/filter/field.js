@@ -9,11 +9,12 @@ import { OptionList } from '../shared/options.js';
 import { refreshNow } from '../shared/time.js';
 import { showToast } from '../shared/toast.js';
 import { extractIds } from '../frame/ids.js';
-import { isEnumField, fieldLabel, attributeLevel, formatValue } from './fields.js';
+import { isEnumField, fieldLabel, attributeOrigin, formatValue } from './fields.js';
 import { correctQuery, resolveField } from './corrections.js';
 import { isTraceQl } from './language.js';
-import { parseTerm, formatCondition } from './parse.js';
-import { fetchFields, fetchValues } from './suggest.js';
+import { anyOfTerm, joinTerms, parseTerm, formatCondition } from './parse.js';
+import { fetchFilterFields, fetchValues } from './suggest.js';
+import { parseTag, splitTags, tagConditions } from './tags.js';
 import { matchComparison, buildCondition, parseLabeledTerm } from './input.js';
 import { DEFAULT_TEXT_FIELDS, anyContainsWord, containsWord, wordFromRegExp, parseWordSearch } from './word.js';
 import { findWordFields } from './word_fields.js';
@@ -83,9 +84,9 @@ export class FilterField {
 
   /** Loads a chip into the input for editing. The chip stays until it is replaced. @param {FilterTerm} term */
   edit(term) {
-    const { condition } = term;
+    const condition = term.condition ?? parseTag(term.text);
     const operator = condition && operatorOf(condition);
-    this.#chosen = condition?.field ?? '';
+    this.#chosen = term.condition?.field ?? '';
     const word = parseWordSearch(term.text)?.word ?? (condition?.comparison === '~' ? wordFromRegExp(condition.value) : '');
     this.input.value = word || (operator ? `${fieldLabel(condition.field)} ${operator} ` : term.text);
     this.#editing = term;
@@ -144,8 +145,11 @@ export class FilterField {
   /** @param {string} text @param {string} chosen The chosen field, or '' @returns {Promise<ParsedInput>} */
   async #parse(text, chosen) {
     if (LOGSQL_PATTERN.test(text)) return { added: parseTerm(await correctQuery(parseLabeledTerm(text, await this.#fieldNames()).text)) };
-    const typed = matchComparison(text);
-    if (typed) return { added: parseTerm(formatCondition(await this.#conditionOf(typed, chosen))) };
+    const comparisons = splitTags(text).map(matchComparison);
+    if (comparisons.every((typed) => typed !== null)) {
+      const terms = await Promise.all(comparisons.map(async (typed) => anyOfTerm(await this.#conditionsOf(typed, chosen))));
+      return { added: parseTerm(joinTerms(terms)) };
+    }
     if (text.includes('*')) return { added: parseTerm(formatCondition(buildCondition('name', '=', text, []))) };
     return this.#searchAllFields(unquoted(text));
   }
@@ -167,17 +171,18 @@ export class FilterField {
     return { added: parseTerm(anyContainsWord([...searchFields], word)), matchesNonRequests: !found || found.spans > found.requests };
   }
 
-  /** The fields of the spans, most frequent first. */
+  /** The fields of the spans of any type, most frequent first. */
   async #fieldNames() {
-    const found = await fetchFields(this.config.within()).catch(() => []);
+    const found = await fetchFilterFields({ query: this.config.typed(), range: this.config.within().range }).catch(() => []);
     return found.map(({ value }) => value);
   }
 
-  /** @param {RegExpExecArray} typed @param {string} chosen */
-  async #conditionOf([, name = '', operator = '', value = ''], chosen) {
+  /** The alternatives that a comparison stands for. @param {RegExpExecArray} typed @param {string} chosen */
+  async #conditionsOf([, name = '', operator = '', value = ''], chosen) {
     const known = await this.#fieldNames();
-    const field = chosen && fieldLabel(chosen) === name ? chosen : await resolveField(name, known);
-    return buildCondition(field, operator, value, known);
+    if (chosen && fieldLabel(chosen) === name) return [buildCondition(chosen, operator, value, known)];
+    const conditions = tagConditions(name, operator, value, known);
+    return conditions.length > 0 ? conditions : [buildCondition(await resolveField(name, known), operator, value, known)];
   }
 
   async #suggest() {
@@ -220,7 +225,10 @@ export class FilterField {
 
   /** @param {RegExpExecArray} typed */
   async #suggestValues(typed) {
-    const condition = await this.#conditionOf(typed, this.#chosen);
+    const conditions = await this.#conditionsOf(typed, this.#chosen);
+    const [condition] = conditions;
+    if (!condition || splitTags(typed.input.trim()).length > 1)
+      return { options: [], sure: false, hint: 'Press Enter to add these filters' };
     if (condition.field === 'duration') return { options: [], sure: false, hint: 'A duration such as 500ms or 1.5s, then Enter' };
     // Only the UI knows the names of enum values, so they are filtered here.
     const displayValue = (/** @type {string} */ value) => (isEnumField(condition.field) ? formatValue(condition.field, value) : value);
@@ -229,17 +237,21 @@ export class FilterField {
     const found = isEnumField(condition.field)
       ? allValues.filter(({ value }) => displayValue(value).startsWith(condition.value))
       : allValues;
+    const isExact = (/** @type {import('./suggest.js').Hit} */ hit) => displayValue(hit.value) === condition.value;
+    found.sort((a, b) => Number(isExact(b)) - Number(isExact(a)));
+    // The typed value may occur in another field or event than the suggested ones, so Enter must not complete it.
+    const hasAllValues = conditions.length === 1 && !/^(event|link):/.test(condition.field);
     const options = found.slice(0, 12).map(
       ({ value, hits }) =>
         /** @type {SuggestionOption} */ ({
-          value: { condition: { ...condition, value } },
+          value: { added: anyOfTerm(conditions.map((alternative) => ({ ...alternative, value }))) },
           text: formatValue(condition.field, value),
           hint: count(hits),
         }),
     );
     return {
       options,
-      sure: found.some(({ value }) => displayValue(value).startsWith(condition.value)),
+      sure: hasAllValues && found.some(({ value }) => displayValue(value).startsWith(condition.value)),
       hint: options.length ? '' : 'Press Enter to use the typed value',
     };
   }
@@ -250,7 +262,7 @@ export class FilterField {
     if (link) return { options: [/** @type {SuggestionOption} */ ({ value: link, text: link.text })], sure: true, hint: '' };
     const scope = this.config.within();
     const [known, services, names] = await Promise.all([
-      fetchFields(scope),
+      fetchFilterFields(scope),
       fetchValues(scope, SERVICE, text),
       text ? fetchValues(scope, 'name', text) : [],
     ]);
@@ -279,10 +291,7 @@ export class FilterField {
       ({ value, hits }) =>
         /** @type {SuggestionOption} */ ({
           value: { field: value },
-          text: [
-            fieldLabel(value),
-            isAmbiguous(fieldLabel(value)) && make('span', { class: 'second' }, ` of the ${attributeLevel(value)}`),
-          ],
+          text: [fieldLabel(value), isAmbiguous(fieldLabel(value)) && make('span', { class: 'second' }, ` ${attributeOrigin(value)}`)],
           hint: count(hits),
           group: 'Fields, with span counts',
         }),

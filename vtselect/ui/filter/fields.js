@@ -28,6 +28,14 @@ const HIDDEN_FIELDS = new Set(['_msg', '_stream', '_stream_id', '_time', 'start_
 /** @param {string} field */
 export const isVisibleField = (field) => !HIDDEN_FIELDS.has(field) && !/^(event:event_time|.*dropped_.*_count)/.test(field);
 
+export const EVENT_NAME = 'event:event_name';
+
+/** Without its index, an event or link field matches any event or link. @param {string} field */
+export const withoutIndex = (field) => field.replace(/^((?:event|link):.+):\d+$/, '$1');
+
+/** The key of an attribute at any level; '' for other fields. @param {string} field */
+export const attributeKey = (field) => /^(?:resource|scope|span|event:event|link:link)_attr:(.+)$/.exec(field)?.[1] ?? '';
+
 /** @param {string} field */
 export function fieldLabel(field) {
   const known = LABELS[field];
@@ -38,9 +46,10 @@ export function fieldLabel(field) {
   return event ? `${event[1]} ${event[2]}` : field;
 }
 
-/** The level of an attribute, to distinguish attributes with the same name. @param {string} field */
-export function attributeLevel(field) {
-  return /^(resource|scope|span)_attr:/.exec(field)?.[1] ?? '';
+/** Tells fields with the same label apart; '' for a built-in field. @param {string} field */
+export function attributeOrigin(field) {
+  const level = /^(?:event:|link:)?(resource|scope|span|event|link)_attr:/.exec(field)?.[1];
+  return level ? `${level} attribute` : '';
 }
 
 const KINDS = ['unspecified', 'internal', 'server', 'client', 'producer', 'consumer'];

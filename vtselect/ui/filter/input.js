@@ -23,7 +23,7 @@ export function buildCondition(field, operator, typed, known) {
   const not = operator === '≠' || operator.startsWith('!');
   const comparison = /** @type {Condition['comparison']} */ (operator === '≠' ? '=' : operator.replace('!', ''));
   const text = typed.trim();
-  const value = text.replace(/^"(.*)"$/, '$1');
+  const value = text.replace(/^"(.*)"$/, (_, inner) => inner.replaceAll('\\"', '"'));
   if (field === 'duration') {
     const time = value.replace(/\s+/g, '');
     // The default unit is milliseconds.

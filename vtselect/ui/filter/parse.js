@@ -1,6 +1,7 @@
 // Parses a LogsQL filter into the terms shown as chips, and serializes them. Unsupported syntax is kept as text. Pure.
 
 import { quote } from '../shared/logsql.js';
+import { EVENT_NAME } from './fields.js';
 
 /** @typedef {'=' | '~' | ':' | '>' | '>=' | '<' | '<=' | 'exists'} Comparison */
 /** @typedef {{ field: string, comparison: Comparison, value: string, not: boolean }} Condition */
@@ -81,8 +82,14 @@ const CONDITION = new RegExp(
     String.raw`(){}\[\],|]+)$`,
 );
 
+/** In the name of an event, this stands for any number. */
+const ANY_NUMBER = '<N>';
+const EVENT_PATTERN = new RegExp(String.raw`^(!?)"${EVENT_NAME}":pattern_match_full\((${STRING_LITERAL})\)$`);
+
 /** @param {string} text @returns {Condition | null} */
 function parseCondition(text) {
+  const [, negation, pattern] = EVENT_PATTERN.exec(text) ?? [];
+  if (pattern?.includes(ANY_NUMBER)) return { field: EVENT_NAME, comparison: '=', value: unquote(pattern), not: negation === '!' };
   const found = CONDITION.exec(text);
   if (!found) return null;
   const [, prefix = '', field = '', inner = '', operator = '', value = ''] = found;
@@ -113,10 +120,28 @@ export function formatCondition(condition) {
   if (condition.comparison === 'exists') return `${prefix}*`;
   // An empty value means that the field is absent.
   if (condition.value === '' && condition.comparison === '=') return `${condition.not ? '' : '!'}${quote(condition.field)}:*`;
+  if (condition.field === EVENT_NAME && condition.comparison === '=' && condition.value.includes(ANY_NUMBER))
+    return `${prefix}pattern_match_full(${JSON.stringify(condition.value)})`;
   // Without an operator, an unquoted word could be read as a filter name such as `in`.
   if (condition.comparison === ':') return prefix + JSON.stringify(condition.value);
   const value = /^[<>]/.test(condition.comparison) && /^[\d.]+[a-zµ]*$/.test(condition.value) ? condition.value : quote(condition.value);
   return `${prefix}${condition.comparison}${value}`;
+}
+
+/** One term for the same condition on alternative fields. If it is negated, none of them may match. @param {Condition[]} conditions */
+export function anyOfTerm(conditions) {
+  const [first] = conditions;
+  if (first && conditions.length === 1) return parseTerm(formatCondition(first));
+  const alternatives = conditions.map((condition) => formatCondition({ ...condition, not: false }));
+  return parseTerm(`${first?.not ? '!' : ''}(${alternatives.join(' or ')})`);
+}
+
+/** Inverse of `anyOfTerm` for several conditions; empty for any other text. @param {string} text @returns {Condition[]} */
+export function parseAnyOf(text) {
+  const [, negation, inner = ''] = /^(!?)\((.*)\)$/s.exec(text) ?? [];
+  const parsed = tokenize(inner).words.flatMap((word) => parseCondition(word) ?? []);
+  const conditions = parsed.map((condition) => ({ ...condition, not: negation === '!' }));
+  return anyOfTerm(conditions).text === text ? conditions : [];
 }
 
 /** @param {FilterTerm[]} parts @param {string} [pipes] */

@@ -3,7 +3,7 @@
 import { queryRows } from '../shared/api.js';
 import { allOf } from '../shared/logsql.js';
 import { rangeParams } from '../shared/time.js';
-import { fetchFields } from './suggest.js';
+import { fetchFilterFields } from './suggest.js';
 import { DEFAULT_TEXT_FIELDS, anyContainsWord, containsWord } from './word.js';
 
 /** @typedef {{ spans: number, requests: number }} Hits */
@@ -22,13 +22,11 @@ const NON_TEXT_FIELDS = /^(duration|kind|status_code|trace_id|span_id|parent_spa
  * @returns {Promise<Hits & { fields: (Hits & { field: string })[] }>} The matching fields, by descending span count
  */
 export async function findWordFields(scope, word, signal) {
-  const known = (await fetchFields(scope)).toSorted((a, b) => b.hits - a.hits);
-  // Without its index, an event or link field matches any event or link.
-  const names = known.map(({ value }) => value.replace(/^((?:event|link):.+):\d+$/, '$1')).filter((name) => !NON_TEXT_FIELDS.test(name));
+  const names = (await fetchFilterFields(scope)).map(({ value }) => value).filter((name) => !NON_TEXT_FIELDS.test(name));
   const searchFields = [...new Set([...DEFAULT_TEXT_FIELDS, ...names])].slice(0, MAX_FIELDS);
   const counts = searchFields.map((field, index) => `count() if (${containsWord(field, word)}) in_${index}`);
   const query = `${allOf(scope.query, anyContainsWord(searchFields, word))} | stats by (kind) count() anywhere, ${counts.join(', ')}`;
-  const found = await queryRows(query, { ...rangeParams(scope.range), timeout: SEARCH_TIMEOUT }, { signal });
+  const found = await queryRows(query, { ...rangeParams(scope.range), timeout: SEARCH_TIMEOUT }, { signal, auxiliary: true });
   const hits = (/** @type {string} */ name) => {
     const sum = (/** @type {Record<string, string>[]} */ kinds) => kinds.reduce((total, row) => total + Number(row[name]), 0);
     return { spans: sum(found.rows), requests: sum(found.rows.filter((row) => row.kind === '2' || row.kind === '5')) };

@@ -6,6 +6,7 @@ import { setChildren, icon, make } from '../shared/dom.js';
 import { bindFrameKeys, openGoto } from './frame_keys.js';
 import { menuButton } from './menu.js';
 import { hasRange, rangeButton } from './range.js';
+import { refreshControl } from './refresh_control.js';
 
 const PAGES = /** @type {const} */ ([
   ['', 'Explore'],
@@ -46,7 +47,18 @@ export function topBar(signal) {
   bindFrameKeys(signal);
   const tenant = make('span', {});
   serverInfo().then(async (info) => setChildren(tenant, (await import('./tenant.js')).tenantButton(info)));
-  return make('header', { class: 'line bar' }, home, nav, gotoButton(), make('span', { class: 'push' }), range, tenant, menuButton(signal));
+  return make(
+    'header',
+    { class: 'line bar' },
+    home,
+    nav,
+    gotoButton(),
+    make('span', { class: 'push' }),
+    range,
+    refreshControl(signal),
+    tenant,
+    menuButton(signal),
+  );
 }
 
 function gotoButton() {

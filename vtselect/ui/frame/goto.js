@@ -186,7 +186,7 @@ async function lookUp(ids, signal) {
   const traces = ids.flatMap((id) => [id.trace || id.span.padStart(32, '0')]);
   const spans = ids.filter((id) => !id.trace).map((id) => id.span);
   const query = `trace_id:in(${traces}) ${spans.length ? `or span_id:in(${spans})` : ''} | stats by (trace_id) count() spans, row_min(_time, name, "${SERVICE}", span_id) first`;
-  const { rows: found } = await queryRows(query, { limit: 20 }, { signal });
+  const { rows: found } = await queryRows(query, { limit: 20 }, { signal, auxiliary: true });
   return found.map((row) => {
     const first = JSON.parse(row.first ?? '{}');
     const span = spans.includes(first.span_id) ? first.span_id : '';

@@ -29,10 +29,18 @@ export async function fetchCalls({ query, range, service, depth }, signal) {
   const [now, before] = await Promise.all([fetchRange(range.from, range.to), fetchRange(range.from - (range.to - range.from), range.from)]);
   const key = (/** @type {Row} */ row) => JSON.stringify([row.client, row.server, row.connection]);
   const previous = new Map(/** @type {Row[]} */ (before.value.calls).map((row) => [key(row), row]));
-  const calls = /** @type {Row[]} */ (now.value.calls).map((row) => {
+  const rows = /** @type {Row[]} */ (now.value.calls).filter((row) => !namesItselfAsPeer(row));
+  const calls = rows.map((row) => {
     const { client: caller, server, ...numbers } = row;
     const callee = server === '*' && row.connection === 'to_outside' ? OTHER_ADDRESSES : server;
     return { ...numbers, caller, callee, before: previous.get(key(row)) ?? null };
   });
   return { calls, partial: now.partial };
 }
+
+/**
+ * Some clients record their calls under the callee's service name, with that name as the peer too. The caller's edge has these calls.
+ * @param {Row} row
+ */
+const namesItselfAsPeer = ({ client, server, calls, unanswered }) =>
+  client === server && unanswered?.address === server && unanswered.calls >= calls;

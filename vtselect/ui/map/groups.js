@@ -22,7 +22,7 @@ export function groupByName(services) {
 /** @param {import('../shared/time.js').TimeRange} range @param {AbortSignal} signal @returns {Promise<ServiceGroups>} */
 export async function groupByNamespace(range, signal) {
   const query = `* | stats by (${[SERVICE, ...NAMESPACE_FIELDS].map(quote).join(', ')}) count() spans | sort by (spans)`;
-  const found = await queryRows(query, rangeParams(range), { signal });
+  const found = await queryRows(query, rangeParams(range), { signal, auxiliary: true });
   // For a service in several namespaces the last row wins, which has the most spans.
   return dropSingletons([
     ...new Map(found.rows.map((row) => [row[SERVICE] ?? '', NAMESPACE_FIELDS.map((field) => row[field]).find(Boolean) ?? ''])),

@@ -20,6 +20,7 @@ import { MAX_BOXES, buildGraph } from './graph.js';
 import { groupByName, groupByNamespace } from './groups.js';
 import { callHealth } from './state.js';
 import { callTable, uninstrumentedServices } from './table.js';
+import { refreshCount } from '../shared/refresh.js';
 
 /** @typedef {import('../shared/types.js').PageContext} PageContext */
 /** @typedef {import('./types.js').Call} Call */
@@ -55,7 +56,15 @@ export function open(root, { signal }) {
     const request = currentRequest();
     document.title = request.service ? `${request.service} · Map` : 'Map';
     setChildren(serviceChip, paramChip('service', 'service', 'Show all services'));
-    const key = [request.query, request.range.from, request.range.to, request.service, request.depth, request.hasNamespaces].join('\n');
+    const key = [
+      request.query,
+      request.range.from,
+      request.range.to,
+      request.service,
+      request.depth,
+      request.hasNamespaces,
+      refreshCount(),
+    ].join('\n');
     if (key !== requestKey) {
       [requestKey, found] = [key, null];
       const getQuery = async () => ({ query: request.query, scope: { filter: request.query, typed: request.query, range: request.range } });

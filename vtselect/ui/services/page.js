@@ -22,6 +22,7 @@ import { lostTimeByService } from './lost_time.js';
 import { REQUEST_FILTER, alignRange, fetchGroupStats, statsQuery } from './measures.js';
 import { showService } from './service.js';
 import { statsTable } from './table.js';
+import { refreshCount } from '../shared/refresh.js';
 
 /** @typedef {import('../shared/types.js').PageContext} PageContext */
 /** @typedef {ReturnType<typeof lostTimeByService>} LostTime */
@@ -36,7 +37,7 @@ export function open(root, { signal }) {
   let renderList = () => {};
   const draw = () => {
     const timeRange = currentRange();
-    const key = [getParam('service'), timeRange.from, timeRange.to].join('\n');
+    const key = [getParam('service'), timeRange.from, timeRange.to, refreshCount()].join('\n');
     if (key === shownKey) return renderList();
     shownKey = key;
     renderList = () => {};

@@ -54,7 +54,7 @@ export function setParams(changes, options = {}) {
  */
 export function pageUrl(to, changes = {}) {
   const params = new URLSearchParams();
-  const time = 'from' in changes || 'range' in changes ? [] : ['from', 'to', 'range'];
+  const time = 'from' in changes || 'range' in changes ? [] : ['from', 'to', 'range', 'refresh'];
   for (const name of ['tenant', ...time]) {
     const value = getParam(name);
     if (value) params.set(name, value);

@@ -1,11 +1,16 @@
 // The API client. Every response indicates whether it is partial and whether its numbers are estimates.
 
 import { apiBase, getParam } from './address.js';
+import { trackCaveats } from './caveats.js';
 
 /** @typedef {Record<string, string | number | string[] | null | undefined>} Params */
 /**
- * @typedef {{ signal?: AbortSignal, post?: boolean, body?: string | Blob, background?: boolean }} RequestOptions `post` sends the
- *   parameters as a form, for long queries; `body` sends JSON or a file; `background` fails instead of asking the user to sign in
+ * @typedef {object} RequestOptions
+ * @property {AbortSignal} [signal] The caveats of the response are shown until it aborts
+ * @property {boolean} [post] Sends the parameters as a form, for long queries
+ * @property {string | Blob} [body] JSON or a file
+ * @property {boolean} [background] Fails instead of asking the user to sign in
+ * @property {boolean} [auxiliary] The user did not ask for this result, so its caveats are not shown
  */
 
 /** A failed request, with the HTTP status and the server's message. */
@@ -43,41 +48,8 @@ export function onUnauthorized(callback) {
 /** Tells the server that the UI has its own sign-in form, so that it does not trigger the browser's login prompt. */
 const SIGN_IN_HEADER = { 'X-Sign-In': 'page' };
 
-/** @typedef {{ estimated: boolean, warning: string }} EstimateMarks */
-
-/**
- * Requests whose responses are estimates or have a warning. A panel aborts its request when it reloads or closes, so these are the ones on screen.
- * @type {Map<AbortSignal, EstimateMarks>}
- */
-const estimatedRequests = new Map();
-
-/** @type {(marks: EstimateMarks[]) => void} */
-let estimatesListener = () => {};
-
-/** Sets the listener that is told the marks of the displayed responses. @param {(marks: EstimateMarks[]) => void} listener */
-export function onEstimates(listener) {
-  estimatesListener = listener;
-}
-
 /** @param {Response} response */
 const isEstimate = (response) => response.headers.get('X-Estimated-Response') === 'true';
-
-/** @param {Response} response @param {AbortSignal} [signal] */
-function trackEstimate(response, signal) {
-  if (!signal || signal.aborted) return;
-  const earlier = estimatedRequests.get(signal);
-  const estimated = isEstimate(response) || Boolean(earlier?.estimated);
-  const warnings = ['X-Sampling-Warning', 'X-Query-Warning'].flatMap((name) => response.headers.get(name) ?? []);
-  const warning = warnings.join('; ') || (earlier?.warning ?? '');
-  if (!estimated && !warning) return;
-  estimatedRequests.set(signal, { estimated, warning });
-  estimatesListener([...estimatedRequests.values()]);
-  if (earlier) return;
-  signal.addEventListener('abort', () => {
-    estimatedRequests.delete(signal);
-    estimatesListener([...estimatedRequests.values()]);
-  });
-}
 
 /** Sets whether later requests accept partial responses, which omit unreadable data. @param {boolean} allowed */
 export function allowPartial(allowed) {
@@ -120,7 +92,7 @@ export async function apiFetch(path, params = {}, options = {}) {
     if (options.signal?.aborted) throw error;
     throw new ApiError(0, 'The server cannot be reached');
   }
-  trackEstimate(response, options.signal);
+  if (response.ok && options.signal && !options.auxiliary) trackCaveats(response.headers, options.signal);
   if (isPartial(response)) lastPartialReason = response.headers.get('X-Partial-Reason') ?? '';
   if (response.ok) return rejectWebPage(response);
   if (response.status === 401 && signIn && !options.background) {

@@ -11,7 +11,7 @@ import { toIso, parseTime, rangeParams, formatDateTime } from './time.js';
 export async function latestSpanHint(filter, signal) {
   const {
     rows: [row],
-  } = await queryRows(`${filter} | stats max(_time) last`, {}, { signal });
+  } = await queryRows(`${filter} | stats max(_time) last`, {}, { signal, auxiliary: true });
   const last = parseTime(row?.last ?? '');
   if (last !== null) {
     const rangeParams = { range: null, from: toIso(last - 3_600_000_000_000n), to: toIso(last + 1_000_000_000n) };
@@ -24,7 +24,7 @@ export async function latestSpanHint(filter, signal) {
   }
   const {
     rows: [any],
-  } = await queryRows('* | limit 1 | fields _time', {}, { signal });
+  } = await queryRows('* | limit 1 | fields _time', {}, { signal, auxiliary: true });
   return any ? make('p', {}, 'No stored span matches this filter.') : emptyTenantHint(signal);
 }
 
@@ -35,7 +35,7 @@ export async function latestSpanHint(filter, signal) {
  * @param {AbortSignal} signal
  */
 export async function hintIfRangeEmpty(filter, range, signal) {
-  const inRange = await queryRows(`${filter} | limit 1 | fields _time`, rangeParams(range), { signal });
+  const inRange = await queryRows(`${filter} | limit 1 | fields _time`, rangeParams(range), { signal, auxiliary: true });
   return inRange.rows.length ? [] : [await latestSpanHint(filter, signal)].flat();
 }
 
@@ -61,7 +61,7 @@ async function emptyTenantHint(signal) {
  * @param {AbortSignal} signal
  */
 async function otherTenantsWithSpans(current, signal) {
-  const response = await fetchJson('usage', { by: 'tenant' }, { signal }).catch(() => null);
+  const response = await fetchJson('usage', { by: 'tenant' }, { signal, auxiliary: true }).catch(() => null);
   signal.throwIfAborted();
   /** @type {import('../usage/types.js').Row[]} */
   const rows = response?.value.rows ?? [];

@@ -19,7 +19,7 @@ const LABEL_MERGE_DISTANCE = 0.14;
  * @returns {Promise<Mark[]>}
  */
 export const fetchMarks = (query, range, signal, types = 'all') =>
-  fetchJson('logsql/marks', { query, of: types, ...rangeParams(range) }, { signal, post: true }).then(
+  fetchJson('logsql/marks', { query, of: types, ...rangeParams(range) }, { signal, post: true, auxiliary: true }).then(
     ({ value }) => value.marks.map((/** @type {Mark} */ mark) => ({ ...mark, at: BigInt(mark.at) })),
     () => [],
   );

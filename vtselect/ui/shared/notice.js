@@ -1,8 +1,9 @@
 // Notices shown instead of a result or above it. Each one tells the user what to do.
 
-import { ApiError, allowPartial, onEstimates, partialReason } from './api.js';
+import { ApiError, allowPartial, partialReason } from './api.js';
 import { setParams, getParam } from './address.js';
-import { make } from './dom.js';
+import { ESTIMATED, onCaveats } from './caveats.js';
+import { make, setChildren } from './dom.js';
 import { toIso, currentRange } from './time.js';
 
 /** @typedef {import('./dom.js').Child} Child */
@@ -51,20 +52,15 @@ export function toSentence(text) {
   );
 }
 
-/** A banner that is shown while the view has numbers from sampled spans or downsampled partitions. */
-export function estimatesNote() {
-  const note = make('p', { class: 'note estimates', role: 'status' });
-  note.hidden = true;
-  onEstimates((marks) => {
-    const sentences = [];
-    if (marks.some((mark) => mark.estimated)) {
-      sentences.push('Numbers are estimated: this time range includes sampled or downsampled spans. Lists show only the stored traces.');
-    }
-    // Panels count overlapping spans, and the longest warning names the most causes.
-    const [warning] = marks.map((mark) => mark.warning).sort((a, b) => b.length - a.length);
-    if (warning) sentences.push(`Warning: ${warning}.`);
-    note.hidden = sentences.length === 0;
-    note.textContent = sentences.join(' ');
+/** A banner with the caveats of the results on screen. */
+export function caveatsNote() {
+  const note = make('div', { class: 'note caveats', role: 'status', hidden: true });
+  /** @param {import('./caveats.js').Caveat} caveat */
+  const line = ({ title, detail }) =>
+    make('p', {}, make('span', { class: title === ESTIMATED ? null : 'warning' }, title), ' ', toSentence(detail));
+  onCaveats((caveats) => {
+    note.hidden = caveats.length === 0;
+    setChildren(note, caveats.map(line));
   });
   return note;
 }

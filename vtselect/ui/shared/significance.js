@@ -20,7 +20,14 @@ export const isSignificantlyLonger = (now, baseline, count, minIncrease = 1e6) =
  */
 export function failsMore(now, baseline) {
   if (baseline.count < MIN_SAMPLE_SIZE || now.failed * now.count < 3) return false;
-  const pooledRate = (now.failed * now.count + baseline.failed * baseline.count) / (now.count + baseline.count);
-  const standardError = Math.sqrt(pooledRate * (1 - pooledRate) * (1 / now.count + 1 / baseline.count));
-  return now.failed > baseline.failed * 1.5 && now.failed - baseline.failed > 3.5 * standardError;
+  return now.failed > baseline.failed * 1.5 && standardScore(now.failed, now.count, baseline.failed, baseline.count) > 3.5;
+}
+
+/**
+ * By how many standard errors a fraction of one sample exceeds that of another.
+ * @param {number} fraction @param {number} size @param {number} otherFraction @param {number} otherSize
+ */
+export function standardScore(fraction, size, otherFraction, otherSize) {
+  const pooled = (fraction * size + otherFraction * otherSize) / (size + otherSize);
+  return (fraction - otherFraction) / Math.sqrt(pooled * (1 - pooled) * (1 / size + 1 / otherSize));
 }

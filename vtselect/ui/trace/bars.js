@@ -45,6 +45,15 @@ export function stripedPath(scale, intervals, top, height) {
   return path;
 }
 
+/** A path with one line of boxes per lane, and a gap after each box. @param {Scale} scale @param {Interval[][]} lanes */
+export function lanesPath(scale, lanes) {
+  const pitch = Math.floor(12 / lanes.length);
+  const gap = (1.5 * (scale.to - scale.from)) / scale.width;
+  /** @param {Interval} interval @returns {Interval} */
+  const shorten = ([from, to]) => [from, to - gap];
+  return lanes.map((intervals, lane) => boxPath(scale, intervals.map(shorten), 3 + lane * pitch, pitch - 1)).join('');
+}
+
 /** A bitmap of the pixels covered by intervals, which can be added in any order. */
 export class PixelCoverage {
   /** @param {Scale} scale */

@@ -3,9 +3,10 @@
 import { showInsights } from '../shared/insights.js';
 import { fetchJson } from '../shared/api.js';
 import { make } from '../shared/dom.js';
-import { bidiIsolate, count, duration } from '../shared/format.js';
+import { bidiIsolate, count, duration, formatPercent } from '../shared/format.js';
 import { operationLabel } from '../shared/names.js';
 import { nameOf, serviceOf } from './outline.js';
+import { demoteRoutineFailure } from './routine_failure.js';
 import { timeOutsideServer } from './transit.js';
 
 /** @typedef {import('./view.js').TraceView} TraceView */
@@ -65,7 +66,10 @@ export function anomalyRow(view, source, signal, onDiagnosed) {
       if (isFirst) onDiagnosed();
     };
     fetchJson('ui/unusual', { trace_id: trace.traceId }, { signal }).then(
-      ({ value, partial }) => finish(partial ? 'partial' : value.known_operations > 0 ? 'compared' : 'few', value),
+      async ({ value, partial }) => {
+        const analysis = await demoteRoutineFailure(view.model, value, signal);
+        finish(partial ? 'partial' : value.known_operations > 0 ? 'compared' : 'few', analysis);
+      },
       () => finish('failed', trace.localAnalysis),
     );
   });
@@ -108,7 +112,9 @@ function causeCard(view, cause) {
   const { trace } = view.model;
   const { span, group } = cause;
   const description = reason(view, cause);
-  if (cause.failed) {
+  if (cause.usualFailureRate) {
+    description.push(`fails as usual, in ${formatPercent(cause.usualFailureRate)} of calls`, cause.error && ` · ${cause.error}`);
+  } else if (cause.failed) {
     const message = cause.error || 'failed';
     description.push(description.length ? ' · ' : '', make('span', { class: 'failed' }, make('b', { class: 'exclaim' }, '!'), message));
   }

@@ -6,8 +6,10 @@ import { setChildren, icon, make } from '../shared/dom.js';
 import { count, duration, formatPercent } from '../shared/format.js';
 import { button } from '../shared/notice.js';
 import { AsyncPanel } from '../shared/panel.js';
+import { longestPause, toAnnotation } from './annotations.js';
 import { attributeList } from './attributes.js';
 import { formatCallCount } from './causes.js';
+import { describeConcurrency } from './concurrency.js';
 import { linkList } from './links.js';
 import { STATUS_FAILED, SPAN_KINDS, endOf, nameOf, serviceOf } from './outline.js';
 import { externalLinksFor } from './templates.js';
@@ -199,9 +201,10 @@ function groupFacts(view, group) {
         'Calls',
         [
           make('b', { class: cause?.reason === 'repeated' ? 'warning' : null }, count(group.members.length)),
-          group.in_turn ? ', sequential' : ', concurrent',
+          `, ${describeConcurrency(group)}`,
         ],
       ],
+      group.callees.length > 0 && ['Callee', group.callees.join(', ')],
       baseline !== null && ['Baseline', formatCallCount(baseline)],
       ['Total', duration(group.total)],
       ['Longest', callButton(group.longest)],
@@ -247,9 +250,11 @@ function spanSections(view, trace, span, details, options) {
   );
   const isRequest = ['server', 'consumer'].includes(SPAN_KINDS[trace.kind[span] ?? 0] ?? '');
   const context = { trace, column: options.column, ask: !options.source.fromFile, isRequest };
+  const attributes = attributeList('Span', details.attributes, 'span_attr:', context);
+  const events = eventList(details, context);
+  const eventsExplainTime = longestPause(trace, span, toAnnotation(details).events) !== null;
   const lists = [
-    attributeList('Span', details.attributes, 'span_attr:', context),
-    eventList(details, context),
+    ...(eventsExplainTime ? [events, attributes] : [attributes, events]),
     linkList(view, details, options.linked),
     attributeList('Resource', details.resource, 'resource_attr:', context),
     attributeList('Scope', details.scope, 'scope_attr:', context),

@@ -17,6 +17,7 @@ import { endOf, nameOf, serviceOf } from './outline.js';
 import { linkedTracesButton } from './links.js';
 import { externalLinksFor } from './templates.js';
 import { fetchBaselineRank } from './baseline.js';
+import { saveFile } from '../shared/download.js';
 
 /** @typedef {import('./view.js').TraceView} TraceView */
 
@@ -145,9 +146,7 @@ function jsonLink(traceId) {
     'JSON',
     async () => {
       try {
-        const href = URL.createObjectURL(await (await apiFetch(path)).blob());
-        make('a', { href, download: `${traceId}.json` }).click();
-        setTimeout(() => URL.revokeObjectURL(href), 10_000);
+        saveFile(`${traceId}.json`, await (await apiFetch(path)).blob());
       } catch (error) {
         showToast(error instanceof Error ? error.message : String(error));
       }

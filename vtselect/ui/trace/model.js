@@ -1,6 +1,7 @@
 // The trace model for the views: the server's data, with the span tree and the colors.
 
 import { colorIndexes } from '../shared/color.js';
+import { calleesOf, intervalsOf, peakConcurrency } from './concurrency.js';
 import { STATUS_FAILED, MISSING_PARENT, endOf, traceLength, serviceOf } from './outline.js';
 import { childrenOf, buildTree } from './tree.js';
 
@@ -110,7 +111,16 @@ function criticalIntervals(trace, tree) {
 /** The server's groups, with their members and descendant counts. @param {Trace} trace @param {Tree} tree @returns {CallGroup[]} */
 function groupsOf(trace, tree) {
   /** @type {CallGroup[]} */
-  const groups = trace.groups.map((group) => ({ ...group, parent: -1, members: [], below: 0, failedBelow: 0, end: 0 }));
+  const groups = trace.groups.map((group) => ({
+    ...group,
+    parent: -1,
+    members: [],
+    below: 0,
+    failedBelow: 0,
+    end: 0,
+    concurrency: 1,
+    callees: [],
+  }));
   for (let span = 0; span < trace.count; span++) {
     const groupIndex = trace.group[span] ?? -1;
     const group = groupIndex < 0 ? undefined : groups[groupIndex];
@@ -120,6 +130,10 @@ function groupsOf(trace, tree) {
     group.below += tree.below[span] ?? 0;
     group.failedBelow += tree.failedBelow[span] ?? 0;
     group.end = Math.max(group.end, endOf(trace, span));
+  }
+  for (const group of groups) {
+    if (!group.in_turn) group.concurrency = peakConcurrency(intervalsOf(trace, group.members));
+    group.callees = calleesOf(trace, tree, group.members);
   }
   return groups;
 }

@@ -10,6 +10,7 @@ import { button, loadFailedNotice, notice, unreadableNotice } from '../shared/no
 import { AsyncPanel } from '../shared/panel.js';
 import { announce } from '../shared/toast.js';
 import { setSetting, getSetting } from '../shared/settings.js';
+import { AnnotationLoader } from './annotation_loader.js';
 import { anomalyRow, selectCause } from './causes.js';
 import { completenessNotes } from './complete.js';
 import { detailsPanel } from './details.js';
@@ -122,7 +123,7 @@ function show(body, trace, completeness, source, signal) {
     void reload(true);
   };
   const sidePanel = detailsPanel(view, { source, linked, column: setRowAttribute, signal });
-  const timeline = new Timeline(view, signal);
+  const timeline = new Timeline(view, new AnnotationLoader(view, linked, signal), signal);
   const views = tabs(view);
   const reloadTranscript = source.fromFile ? () => {} : transcriptReader(view, signal);
   const showDetails = () => sidePanel.shut(false);
@@ -132,7 +133,9 @@ function show(body, trace, completeness, source, signal) {
     document.addEventListener(type, () => (isUntouched = false), { signal, once: true, capture: true, passive: true });
   const selectFirstCause = () => {
     // Selecting a consumer would zoom out of the request.
-    const cause = view.causes.find(({ reason }) => reason !== 'repeated as usual' && reason !== 'waited');
+    const cause = view.causes.find(
+      ({ reason, usualFailureRate }) => !usualFailureRate && reason !== 'repeated as usual' && reason !== 'waited',
+    );
     if (!cause || !isUntouched || viewName() !== 'timeline') return;
     selectCause(view, cause);
     timeline.revealWithContext();

@@ -3,7 +3,10 @@
 import { make, svg } from '../shared/dom.js';
 import { count, pluralize, duration } from '../shared/format.js';
 import { cutClasses } from '../shared/names.js';
-import { PixelCoverage, boxPath, failureMark, toPixel, stripedPath } from './bars.js';
+import { longestPause } from './annotations.js';
+import { PixelCoverage, boxPath, failureMark, lanesPath, toPixel, stripedPath } from './bars.js';
+import { describeConcurrency, intervalsOf, splitIntoLanes } from './concurrency.js';
+import { eventMarks } from './event_marks.js';
 import { STATUS_FAILED, attributeOf, endOf, nameOf, serviceOf, waitInterval } from './outline.js';
 import { setHighlightedText } from './highlight.js';
 import { spokenDuration } from './spoken.js';
@@ -12,12 +15,18 @@ import { timeOutsideServer } from './transit.js';
 /** @typedef {import('./view.js').TraceView} TraceView */
 /** @typedef {import('./bars.js').Scale} Scale */
 /** @typedef {import('./types.js').CallGroup} CallGroup */
+/** @typedef {import('./types.js').Trace} Trace */
 
 export const ROW_HEIGHT = 22;
+/** No more lines of concurrent calls fit into a row. */
+const MAX_LANES = 6;
+const MAX_NAMED_CALLEES = 2;
 const FOLD_ICONS = { open: 'M3 4.5 6 7.5 9 4.5', closed: 'M4.5 3 7.5 6 4.5 9' };
 
 export class TimelineRow {
-  constructor() {
+  /** @param {import('./annotation_loader.js').AnnotationLoader} annotations */
+  constructor(annotations) {
+    this.annotations = annotations;
     this.indent = make('span', { class: 'span-deep' });
     this.foldPath = svg('path');
     this.fold = make(
@@ -34,6 +43,8 @@ export class TimelineRow {
     this.wait = svg('path', { class: 'span-wait' });
     this.path = svg('path', { class: 'critical' });
     this.mark = svg('path', { class: 'span-bad' });
+    this.pause = svg('path', { class: 'span-pause' });
+    this.events = svg('g', { class: 'event-marks' });
     this.element = make(
       'div',
       { class: 'span-row', role: 'row' },
@@ -52,7 +63,7 @@ export class TimelineRow {
       make(
         'span',
         { class: 'span-lane', role: 'gridcell' },
-        svg('svg', { 'aria-hidden': 'true' }, this.wait, this.bar, this.path, this.mark),
+        svg('svg', { 'aria-hidden': 'true' }, this.wait, this.bar, this.pause, this.path, this.events, this.mark),
       ),
     );
     this.row = -1;
@@ -81,6 +92,7 @@ export class TimelineRow {
     this.foldPath.setAttribute('d', isExpandable ? FOLD_ICONS[open ? 'open' : 'closed'] : '');
     this.#drawTexts(view, span, group, open);
     this.#drawBars(view, span, group, open, scale);
+    this.#drawEvents(view, span, group ? [] : (this.annotations.get(span)?.events ?? []), scale);
     element.setAttribute('aria-rowindex', String(index + 2));
     element.setAttribute('aria-level', String(depth + 1));
     element.setAttribute('aria-posinset', String(rows.place[this.row]));
@@ -125,7 +137,7 @@ export class TimelineRow {
       ? failedBelow > 0
         ? [hidden, remark, groupText(group)]
         : [remark, groupText(group), hidden]
-      : [hidden || (remark ?? attributeOf(trace, span)), hidden && remark];
+      : [hidden || (remark ?? this.#summary(trace, span)), hidden && remark];
     if (wait) parts.splice(causeFor('waited') && !failed ? 0 : 1, 0, waitText(wait));
     const outside = group ? null : timeOutsideServer(view.model, span);
     const showsOutside = outside !== null && outside.isNotable && !failed && failedBelow === 0;
@@ -137,7 +149,8 @@ export class TimelineRow {
     this.remark.classList.toggle('warning', !hasFailure && Boolean(causeFor('waited')));
     setHighlightedText(this.remark, failed && !text ? 'failed' : text, view.find);
     if (hasFailure) this.remark.prepend(make('b', { class: 'exclaim', 'aria-hidden': 'true' }, '!'));
-    const elapsed = group ? group.total : (trace.duration[span] ?? 0);
+    this.remark.title = text;
+    const elapsed = group ? groupDuration(trace, group) : (trace.duration[span] ?? 0);
     this.durationCell.textContent = duration(elapsed);
     const slow = causeFor('slow');
     this.durationCell.classList.toggle('warning', Boolean(slow ?? causeFor('repeated')));
@@ -158,23 +171,32 @@ export class TimelineRow {
     );
   }
 
+  /** The most telling text of a span. @param {Trace} trace @param {number} span */
+  #summary(trace, span) {
+    const attribute = attributeOf(trace, span);
+    const annotation = this.annotations.get(span);
+    if (!annotation || this.annotations.hasChosenAttribute) return attribute;
+    const failed = trace.status[span] === STATUS_FAILED;
+    if (failed && annotation.exception) return annotation.exception;
+    const pause = failed ? null : longestPause(trace, span, annotation.events);
+    return [pause && `${duration(pause.length)} after “${pause.name}”`, annotation.grpcStatus, attribute].filter(Boolean).join(', ');
+  }
+
+  /** @param {TraceView} view @param {number} span @param {import('./event_marks.js').Events} events @param {Scale} scale */
+  #drawEvents({ model: { trace } }, span, events, scale) {
+    const start = trace.start[span] ?? 0;
+    const pause = longestPause(trace, span, events);
+    this.pause.setAttribute('d', pause ? boxPath(scale, [[start + pause.at, start + pause.at + pause.length]], 6, 6) : '');
+    this.events.replaceChildren(...eventMarks(scale, start, events));
+  }
+
   /** @param {TraceView} view @param {number} span @param {CallGroup | undefined} group @param {boolean} open @param {Scale} scale */
   #drawBars(view, span, group, open, scale) {
     const { model } = view;
     const { trace } = model;
     const start = trace.start[span] ?? 0;
     const end = group ? group.end : endOf(trace, span);
-    this.bar.setAttribute(
-      'd',
-      group
-        ? stripedPath(
-            scale,
-            group.members.map((member) => [trace.start[member] ?? 0, endOf(trace, member)]),
-            5,
-            8,
-          )
-        : boxPath(scale, [[start, end]], 5, 8),
-    );
+    this.bar.setAttribute('d', group ? groupPath(scale, trace, group) : boxPath(scale, [[start, end]], 5, 8));
     const waited = new PixelCoverage(scale);
     for (const member of view.waits.size > 0 ? (group?.members ?? [span]) : []) {
       const wait = view.waits.get(member);
@@ -208,12 +230,27 @@ function showName(element, className, name, find) {
   setHighlightedText(/** @type {HTMLElement} */ (element.firstElementChild), name, find);
 }
 
-/** @param {CallGroup} group */
+/** @param {Scale} scale @param {Trace} trace @param {CallGroup} group */
+function groupPath(scale, trace, { members, concurrency }) {
+  const calls = intervalsOf(trace, members);
+  return concurrency > 1 ? lanesPath(scale, splitIntoLanes(calls, Math.min(concurrency, MAX_LANES))) : stripedPath(scale, calls, 5, 8);
+}
+
+/** The sum of concurrent calls would exceed the length of their bar. @param {Trace} trace @param {CallGroup} group */
+const groupDuration = (trace, group) => (group.concurrency > 1 ? group.end - (trace.start[group.members[0] ?? 0] ?? 0) : group.total);
+
+/** The most telling parts come first, because the end may be cut off. @param {CallGroup} group */
 function groupText(group) {
-  const failed = group.failed > 0 ? `${count(group.failed)} failed, ` : '';
+  const callees = group.callees.length > MAX_NAMED_CALLEES ? pluralize(group.callees.length, 'service') : group.callees.join(' and ');
   const times = new Set([group.shortest, group.longest].map(duration));
-  const operation = group.operation ? `${group.operation}, ` : '';
-  return `${failed}${operation}${[...times].join(' to ')} each`;
+  const parts = [
+    group.failed > 0 && `${count(group.failed)} failed`,
+    callees && `→ ${callees}`,
+    describeConcurrency(group),
+    group.operation,
+    `${[...times].join(' to ')} each`,
+  ];
+  return parts.filter(Boolean).join(', ');
 }
 
 /** @param {import('./types.js').QueueWait} wait */

@@ -2,6 +2,7 @@
 
 import { fetchJson } from '../shared/api.js';
 import { currentFile } from '../shared/file.js';
+import { fetchAnnotations, toAnnotation } from './annotations.js';
 import { readOtlp } from './otlp.js';
 import { readOutline, readOutlines } from './outline.js';
 
@@ -15,7 +16,6 @@ const SUMMARY_ATTRIBUTES = [
   'db.statement',
   'http.response.status_code',
   'http.status_code',
-  'rpc.grpc.status_code',
   'messaging.destination.name',
   'messaging.destination',
   'db.operation.name',
@@ -44,6 +44,7 @@ export function serverSource(traceId, attribute = '') {
       const { value } = await fetchJson('ui/spans', { trace_id: traceId, span_id: ids }, { signal });
       return readOtlp(value);
     },
+    annotations: (ids, signal) => fetchAnnotations(traceId, ids, signal),
   };
 }
 
@@ -63,6 +64,9 @@ export function fileSource() {
     async spans(ids) {
       const { jaegerSpan } = await import('./jaeger.js');
       return ids.flatMap((id) => (spans.has(id) ? [jaegerSpan(file.trace, spans.get(id))] : []));
+    },
+    async annotations(ids, signal) {
+      return (await this.spans(ids, signal)).map(toAnnotation);
     },
   };
 }

@@ -30,8 +30,9 @@ export class Timeline {
   #topSpanId = '';
   #scale = { from: 0, to: 1, width: 600 };
 
-  /** @param {TraceView} view @param {AbortSignal} signal */
-  constructor(view, signal) {
+  /** @param {TraceView} view @param {import('./annotation_loader.js').AnnotationLoader} annotations @param {AbortSignal} signal */
+  constructor(view, annotations, signal) {
+    this.annotations = annotations;
     this.view = view;
     this.body = make('div', { class: 'span-rows', role: 'presentation' });
     this.axis = make('span', { class: 'axis', role: 'columnheader', 'aria-label': 'Time' });
@@ -75,7 +76,7 @@ export class Timeline {
     resizeObserver.observe(this.element);
     signal.addEventListener('abort', () => resizeObserver.disconnect());
     view.watch(['model'], () => this.#keepTopRow());
-    view.watch(['model', 'rows', 'zoom', 'matches', 'causes', 'transcript'], () => this.#scheduleDraw());
+    view.watch(['model', 'rows', 'zoom', 'matches', 'causes', 'transcript', 'annotations'], () => this.#scheduleDraw());
     view.watch(['selected'], () => {
       for (const row of this.#shown.values()) row.select(view);
       this.#scheduleDraw(true);
@@ -142,7 +143,7 @@ export class Timeline {
     const added = [];
     for (let index = start; index < end; index++) {
       const existing = this.#shown.get(index);
-      const row = existing ?? this.#spare.pop() ?? new TimelineRow();
+      const row = existing ?? this.#spare.pop() ?? new TimelineRow(this.annotations);
       if (!existing) {
         this.#shown.set(index, row);
         if (!row.element.isConnected) added.push(row.element);
@@ -152,6 +153,7 @@ export class Timeline {
       if (shift !== 0) row.element.style.top = `${index * ROW_HEIGHT + shift}px`;
     }
     this.body.append(...added);
+    this.annotations.load(() => [...this.#shown.values()].map(({ row }) => row));
     this.#updateActiveDescendant();
     clearTimeout(this.#reorderTimer);
     this.#reorderTimer = window.setTimeout(() => this.#reorderElements(), REORDER_DELAY_MS);

@@ -72,6 +72,8 @@ export interface Cause {
   error?: string | null;
   /** The derived operation, such as the statement, if it differs from the span's name. */
   operation?: string | null;
+  /** Added by the UI if such failures are routine: the share of these calls that failed in the preceding hour. */
+  usualFailureRate?: number;
   group?: CallGroup | undefined;
 }
 
@@ -155,6 +157,23 @@ export interface CallGroup extends RepeatedCalls {
   below: number;
   failedBelow: number;
   end: number;
+  /** The most calls that ran at once. */
+  concurrency: number;
+  /** The services that received the calls. */
+  callees: string[];
+}
+
+/** What a timeline row shows of a span beyond the outline. */
+export interface SpanAnnotation {
+  id: string;
+  /** Nanoseconds since 1970. */
+  start: bigint;
+  /** `at`: nanoseconds since the span's start. */
+  events: { name: string; at: number }[];
+  /** The type and message of its last exception, or ''. */
+  exception: string;
+  /** The name of a gRPC status other than OK, or ''. */
+  grpcStatus: string;
 }
 
 /** A value as a string, with its original type. */
@@ -190,4 +209,6 @@ export interface TraceSource {
   /** `trace` is null if it was not found. */
   outline(signal: AbortSignal): Promise<{ trace: Trace | null; partial: boolean; truncation?: string }>;
   spans(ids: string[], signal: AbortSignal): Promise<SpanDetails[]>;
+  /** May omit spans that have nothing to show. */
+  annotations(ids: string[], signal: AbortSignal): Promise<SpanAnnotation[]>;
 }

@@ -10,7 +10,8 @@ import { childrenOf } from './tree.js';
 /** @typedef {import('./types.js').Cause} Cause */
 /** @typedef {import('./types.js').TraceAnalysis} TraceAnalysis */
 /**
- * @typedef {'model' | 'rows' | 'selected' | 'matches' | 'zoom' | 'causes' | 'transcript'} Aspect A part of the state that can be watched
+ * @typedef {'model' | 'rows' | 'selected' | 'matches' | 'zoom' | 'causes' | 'transcript' | 'annotations'} Aspect
+ *   A part of the state that can be watched
  */
 /** @typedef {'' | 'matches' | 'failed' | 'critical'} RowFilter */
 

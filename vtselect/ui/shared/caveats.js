@@ -1,0 +1,71 @@
+// The caveats of the responses on screen, and their wording.
+
+/** @typedef {{ title: string, detail: string }} Caveat `detail` is the server's message, if the title does not say it all */
+
+export const ESTIMATED = 'Numbers are estimated: this time range includes sampled or downsampled spans. Lists show only the stored traces.';
+const LONG_SPANS = 'Some matching spans started before this time range. Trace lists include them, but counts and charts do not.';
+
+/** By the reasons in `X-Query-Caveats` whose messages are in `X-Query-Warning`. */
+const TITLES = new Map([
+  ['truncated_trace', 'A trace is too large to read in full.'],
+  ['limit_reached', 'A limit cut this result.'],
+  ['omitted_data', 'Some data is left out.'],
+  ['double_counting', 'Some spans may count twice.'],
+  ['incomplete_trace', 'Some traces are incomplete.'],
+  ['no_effect', 'Check the query.'],
+  ['interpretation', 'The query may not mean what you expect.'],
+]);
+/** Reasons that are shown without `X-Query-Warning`. A panel reports a partial result itself. */
+const OTHER_REASONS = ['partial', 'sampled', 'downsampled', 'sampling_weights', 'long_spans'];
+
+/** @param {Headers} headers @returns {Caveat[]} */
+export function readCaveats(headers) {
+  const reasons = headers.get('X-Query-Caveats')?.split(/,\s*/) ?? [];
+  const warning = headers.get('X-Query-Warning');
+  const samplingWarning = headers.get('X-Sampling-Warning');
+  // The most serious reason comes first.
+  const reason = reasons.find((name) => !OTHER_REASONS.includes(name));
+  const hasLongSpans = reasons.includes('long_spans');
+  const caveats = [];
+  if (warning && (reason || !hasLongSpans)) caveats.push({ title: TITLES.get(reason ?? '') ?? 'Warning.', detail: warning });
+  if (hasLongSpans) caveats.push({ title: LONG_SPANS, detail: '' });
+  if (headers.get('X-Estimated-Response') === 'true') caveats.push({ title: ESTIMATED, detail: '' });
+  if (samplingWarning) caveats.push({ title: 'Counts may differ from the real traffic.', detail: samplingWarning });
+  return caveats;
+}
+
+/**
+ * By request. A panel aborts its request when it reloads or closes, so these are the ones on screen.
+ * @type {Map<AbortSignal, Caveat[]>}
+ */
+const shown = new Map();
+
+/** @type {(caveats: Caveat[]) => void} */
+let listener = () => {};
+
+/** Sets the listener that is told the caveats on screen. @param {typeof listener} callback */
+export function onCaveats(callback) {
+  listener = callback;
+}
+
+/** @param {Headers} headers @param {AbortSignal} signal */
+export function trackCaveats(headers, signal) {
+  const caveats = readCaveats(headers);
+  if (signal.aborted || caveats.length === 0) return;
+  const earlier = shown.get(signal);
+  shown.set(signal, oncePerTitle([...(earlier ?? []), ...caveats]));
+  notify();
+  if (earlier) return;
+  signal.addEventListener('abort', () => {
+    shown.delete(signal);
+    notify();
+  });
+}
+
+const notify = () => listener(oncePerTitle([...shown.values()].flat()));
+
+/** Panels read overlapping spans, and the longest message names the most causes. @param {Caveat[]} caveats */
+function oncePerTitle(caveats) {
+  const longestLast = caveats.toSorted((a, b) => a.detail.length - b.detail.length);
+  return [...new Map(longestLast.map((caveat) => [caveat.title, caveat])).values()];
+}
