@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures how the CPU time of everyday queries, of startup and of rollups grows with the number of spans. Linux only.
+"""Measures how the cost of everyday queries, of startup and of rollups grows with the number of spans. Linux only.
 
     VT_BIN_DIR="$(make -s print-bin-dir)" scripts/bench-ranges.py [--spans 1000000 10000000] [--days 1]
 
@@ -51,6 +51,26 @@ def searches(deployment: Deployment, time_range: TimeRange) -> dict[str, str]:
     }
 
 
+def uncached_queries(deployment: Deployment, time_range: TimeRange) -> dict[str, str]:
+    span = json.loads(costs.get(deployment, time_range.path("logsql/query", query="*", limit=1)))
+    return {
+        "A trace by id": f"/select/jaeger/api/traces/{span['trace_id']}",
+        **searches(deployment, time_range),
+        "Rate by service": queries.rate_by_service(time_range),
+        "The error list": time_range.path("logsql/errors", query="*"),
+        "The slowest 50 traces": time_range.path("logsql/traces", query=queries.ROOTS, order="slowest", limit=50),
+    }
+
+
+def restart(deployment: Deployment) -> float:
+    """Empties the caches of vt. Returns the CPU time of the start in milliseconds."""
+    deployment.stop(signal.SIGTERM)
+    deployment.start()
+    startup = deployment.cpu_seconds() * 1e3
+    costs.wait_for_background_work(deployment)
+    return startup
+
+
 def cpu_ms(deployment: Deployment, paths: list[str]) -> float:
     before = deployment.cpu_seconds()
     for path in paths:
@@ -83,7 +103,7 @@ def fill(deployment: Deployment, spans: int, days: int) -> None:
     costs.wait_for_background_work(deployment)
 
 
-def measure(spans: int, days: int, store: Table, warm: Table, cold: Table) -> None:
+def measure(spans: int, days: int, store: Table, warm: Table, cold: Table, reads: Table) -> None:
     column = f"{spans:,} spans"
     seconds = days * SECONDS_PER_DAY
     with costs.running(storage_nodes=0) as deployment:
@@ -105,12 +125,17 @@ def measure(spans: int, days: int, store: Table, warm: Table, cold: Table) -> No
 
         startups = []
         for name, path in searches(deployment, time_range).items():
-            deployment.stop(signal.SIGTERM)
-            deployment.start()
-            startups.append(deployment.cpu_seconds() * 1e3)
-            costs.wait_for_background_work(deployment)
+            startups.append(restart(deployment))
             cold.set(name, column, first_and_repeated(deployment, [path]))
         store.set("Startup CPU, until healthy", column, f"{figure(statistics.median(startups))} ms")
+
+        for name, path in uncached_queries(deployment, time_range).items():
+            restart(deployment)
+            reads_before = deployment.read_calls()
+            costs.get(deployment, path)
+            reads.set(name, column, f"{deployment.read_calls() - reads_before:,}")
+        metadata_bytes = deployment.metric('vt_memory_used_bytes{consumer="metadata"}')
+        store.set("Metadata in memory", column, f"{figure(metadata_bytes / 1024)} KiB")
 
 
 def main() -> None:
@@ -121,12 +146,13 @@ def main() -> None:
     store = Table("Store")
     warm = Table("CPU in ms: first / repeated")
     cold = Table("CPU in ms: after a restart / repeated")
+    reads = Table("Reads from files after a restart")
     try:
         for spans in options.spans:
-            measure(spans, options.days, store, warm, cold)
+            measure(spans, options.days, store, warm, cold, reads)
     except BenchmarkError as error:
         sys.exit(f"bench-ranges: {error}")
-    print(warm, cold, store, sep="\n\n")
+    print(warm, cold, reads, store, sep="\n\n")
 
 
 if __name__ == "__main__":

@@ -104,7 +104,7 @@ class Deployment:
                 raise BenchmarkError(f"{name} exited with status {process.returncode}:\n{log[-1000:]}")
 
     def metric(self, *names: str) -> float:
-        """Returns the sum of all series of these metrics over the storage nodes. A missing metric counts as 0."""
+        """Returns the sum of these metrics or series over the storage nodes. A missing metric counts as 0."""
         total = 0.0
         for address in self.storage:
             response = request(address, "/metrics")
@@ -112,7 +112,7 @@ class Deployment:
                 raise BenchmarkError(f"{address}/metrics: status {response.status}: {response.body[:300]!r}")
             for line in response.body.decode().splitlines():
                 series, _, value = line.rpartition(" ")
-                if series.partition("{")[0] in names:
+                if series in names or series.partition("{")[0] in names:
                     total += float(value)
         return total
 
@@ -120,6 +120,14 @@ class Deployment:
         """Returns the CPU time so far of all processes, or of those of one binary."""
         self.require_running()
         return sum(process_cpu_seconds(process.pid) for name, process in self.processes.items() if name.startswith(role))
+
+    def read_calls(self) -> int:
+        """Returns the number of reads from files so far, whether or not the kernel had cached them."""
+        total = 0
+        for process in self.processes.values():
+            counters = dict(line.split(": ") for line in Path(f"/proc/{process.pid}/io").read_text().splitlines())
+            total += int(counters["syscr"])
+        return total
 
     def thread_cpu_seconds(self, prefix: str) -> float:
         """Returns the CPU time so far of the running threads whose names start with `prefix`."""

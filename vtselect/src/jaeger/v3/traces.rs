@@ -46,7 +46,7 @@ pub(super) async fn trace(
 /// Builds the response. As in Jaeger, an empty result is an error, because clients detect it by the status code.
 async fn respond(found: FoundTraces, pretty: bool) -> Result<Response, JaegerV3Error> {
     if found.traces.is_empty() {
-        found.partial.check_not_found().map_err(JaegerApiError::from)?;
+        found.caveats.check_not_found().map_err(JaegerApiError::from)?;
         return Err(JaegerApiError::not_found("No traces found").into());
     }
     let frame = TraceListFrame {

@@ -4,10 +4,11 @@ use crate::prometheus::error::PromApiError;
 use crate::prometheus::lower::{EvalSteps, lower};
 use crate::prometheus::metric::SpanMetricFamily;
 use crate::prometheus::parser::parse_query;
-use crate::prometheus::warnings::query_warnings;
+use crate::prometheus::warnings::check_query;
 use axum::http::{HeaderName, HeaderValue};
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
+use common_plan::contract::QueryCaveats;
 use promql_parser::parser::value::ValueType;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
@@ -128,7 +129,9 @@ impl FromStr for RemoteWriteRules {
             };
             let query = parse_query(&rule.query(lookback)).map_err(invalid_query)?;
             let program = lower(&query, steps).map_err(invalid_query)?;
-            for warning in query_warnings(&query) {
+            let caveats = QueryCaveats::default();
+            check_query(&query, &caveats);
+            for warning in caveats.messages() {
                 tracing::warn!(series = %rule.name, %warning, "check the query of a remote write series");
             }
             let supports_exemplars = matches!(program.selections.as_slice(), [only] if only.metric.family != SpanMetricFamily::Resources && !only.metric.is_usage());

@@ -2,9 +2,8 @@
 
 use super::*;
 use crate::prometheus::response::render_success;
-use common_plan::contract::{QueryCaveats, QueryContext};
+use common_plan::contract::QueryCaveats;
 use common_plan::schedule::QueryThreadPool;
-use vtselect_runner::http::ResponseRenderer;
 
 #[tokio::test]
 async fn legacy_collector_names_return_the_same_values() {
@@ -202,7 +201,12 @@ async fn partial_responses_have_a_warning_and_is_partial() {
             caveats.mark_partial();
         }
         let pool = QueryThreadPool::new("test", 1).unwrap();
-        let renderer = ResponseRenderer::new(pool.into(), Default::default(), QueryContext::unlimited());
+        let runner = QueryRunner::new(
+            SelectConfig::default().runner_options(),
+            Arc::new(MemoryStore::new()),
+            pool.into(),
+        );
+        let renderer = runner.renderer(Default::default());
         let response = render_success(renderer, &caveats, |out| out.append(b"[]")).await;
         let body = response.unwrap().into_body();
         let response: Value = serde_json::from_slice(&to_bytes(body, usize::MAX).await.unwrap()).unwrap();

@@ -52,8 +52,8 @@ pub(in crate::tempo) async fn diff(
 ) -> Result<Response, TempoApiError> {
     let request: TraceDiffRequest =
         serde_json::from_str(&body).map_err(|error| TempoApiError::bad_request(format!("body: {error}")))?;
-    let (base, partial) = fetch_target(&api, &call, "base", &request.base).await?;
-    let (other, other_partial) = fetch_target(&api, &call, "compare", &request.compare).await?;
+    let (base, caveats) = fetch_target(&api, &call, "base", &request.base).await?;
+    let (other, other_caveats) = fetch_target(&api, &call, "compare", &request.compare).await?;
     caveats.include(&other_caveats);
     let partial_cause = caveats.partial_cause();
     let format = request.format;
