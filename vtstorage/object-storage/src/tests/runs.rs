@@ -5,6 +5,7 @@ use crate::format::{RunManifest, decode_partition_record, encode_partition_recor
 use crate::write::RunUploader;
 use common_cluster::{ErasureId, NodeResponsePart, Slot, SlotSet};
 use common_model::erasure::{AttributeOwner, ErasureList, ErasureTarget, ListedSpan};
+use common_model::span::{Span, StatusCode};
 use common_plan::query::{AttrLevel, CatalogQuery};
 use common_testing::golden;
 use std::collections::BTreeMap;
@@ -72,6 +73,33 @@ async fn subtracting_a_run_also_removes_its_lossy_copies() {
         let rest = bucket.subtract(run, std::slice::from_ref(other), &writer(3)).await;
         assert_eq!(rest.unwrap().unwrap().spans, remaining);
     }
+}
+
+#[tokio::test]
+async fn subtracting_a_run_keeps_a_failure_that_only_it_has() {
+    let fixture = BucketFixture::new();
+    let bucket = fixture.open_directory_bucket();
+    let mut runs = Vec::new();
+    for (generation, status_code) in [(1, StatusCode::ERROR), (2, StatusCode::OK)] {
+        let span = Span {
+            trace_id: trace_id(0),
+            span_id: common_model::ids::SpanId([1; 8]),
+            start: TODAY.start(),
+            status_code,
+            ..Span::default()
+        };
+        let batch = BatchWrite {
+            tenant: TenantId(0),
+            request_id: RequestId(1),
+            otlp: common_model::otlp::encode::protobuf(&[span]).into(),
+        };
+        let source = BucketFixture::new();
+        source.engine.write(batch).await.unwrap();
+        runs.push(source.write(&bucket, TODAY, generation).await);
+    }
+    let (failed, passed) = runs.split_at(1);
+    assert!(bucket.subtract(&failed[0], passed, &writer(3)).await.unwrap().is_some());
+    assert!(bucket.subtract(&passed[0], failed, &writer(3)).await.unwrap().is_none());
 }
 
 #[tokio::test]

@@ -79,7 +79,7 @@ fn replica_write(spans: &[Span], epoch: Epoch) -> ReplicaWrite {
     let part = RequestPart {
         id: RequestId(epoch.0.into()),
         slots: [Slot(0)].into_iter().collect(),
-        length,
+        bytes: length,
     };
     ReplicaWrite {
         tenant: TenantId::default(),
