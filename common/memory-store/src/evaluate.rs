@@ -7,7 +7,9 @@ use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::eval::{self, CompiledFilter};
 use common_plan::query::graph::{ServiceGraphQuery, add_trace_calls};
 use common_plan::query::parts::{RestrictedQuery, TraceGrouping};
-use common_plan::query::traces::{CompiledSpanGroupsQuery, CompiledTraceQuery, SpanGroupsQuery, SummariesQuery};
+use common_plan::query::traces::{
+    CompiledSpanGroupsQuery, CompiledTraceQuery, SearchRange, SpanGroupsQuery, SummariesQuery, TraceHorizon,
+};
 use common_plan::query::{
     AttrLevel, CallEdge, CatalogQuery, QueryPlan, QueryResult, QueryShape, RankedTrace, ScanStats, ServiceOperation,
     TraceOrder, present_columns,
@@ -68,6 +70,14 @@ pub fn evaluate_plan(plan: &QueryPlan, spans: &[Span], context: &QueryContext) -
     };
     result.finish(plan);
     Ok(result)
+}
+
+/// Returns the spans that conditions on whole traces see in a store with this horizon.
+pub fn spans_within_horizon(spans: &[Span], horizon: TraceHorizon) -> Vec<Span> {
+    let traces = by_trace(spans).into_values();
+    traces
+        .flat_map(|trace| horizon.apply(&trace).into_owned().spans)
+        .collect()
 }
 
 fn by_trace(spans: &[Span]) -> BTreeMap<TraceId, Trace> {
@@ -133,10 +143,12 @@ fn search(
     context: &QueryContext,
 ) -> Result<QueryResult, QueryError> {
     let filter = plan.filter.compile()?;
+    let range = SearchRange::for_plan(plan, context);
+    let is_match = |span: &&Span| range.includes(span.start, span.duration_nanos()) && eval::matches(&filter, *span);
     let mut found = Vec::new();
     for trace in by_trace(spans).into_values() {
         context.check()?;
-        let matching = trace.spans.iter().filter(|span| matches_plan(plan, &filter, span));
+        let matching = trace.spans.iter().filter(is_match);
         let rank = matching
             .map(|span| match order {
                 TraceOrder::Newest => span.start.0,
@@ -163,7 +175,7 @@ fn summaries(
     let mut found = Vec::new();
     for trace in by_trace(spans).into_values() {
         context.check()?;
-        found.extend(program.summarize_trace(&trace, plan.range));
+        found.extend(program.summarize_trace(&trace, SearchRange::for_plan(plan, context)));
     }
     Ok(QueryResult::Summaries {
         found,

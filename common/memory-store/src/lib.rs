@@ -10,5 +10,5 @@ mod rows;
 mod store;
 mod usage;
 
-pub use evaluate::evaluate_plan;
+pub use evaluate::{evaluate_plan, spans_within_horizon};
 pub use store::MemoryStore;

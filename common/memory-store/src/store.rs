@@ -1,6 +1,6 @@
 //! The in-memory store. It holds each tenant's deduplicated spans in arrival order.
 
-use super::evaluate::evaluate_plan;
+use super::evaluate::{evaluate_plan, spans_within_horizon};
 use async_trait::async_trait;
 use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
 use common_model::otlp::decode;
@@ -9,10 +9,12 @@ use common_model::span::dedup::deduplicate;
 use common_plan::contract::{
     BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink, SpanSource, WriteError,
 };
-use common_plan::query::QueryPlan;
+use common_plan::query::traces::TraceHorizon;
+use common_plan::query::{QueryPlan, QueryShape};
 use futures::stream::{self, StreamExt};
 use parking_lot::RwLock;
 use std::collections::{HashMap, HashSet};
+use std::time::Duration;
 
 /// Holds spans in memory until it is dropped. Request ids never expire.
 #[derive(Debug, Default)]
@@ -56,6 +58,9 @@ impl SpanSink for MemoryStore {
     }
 }
 
+/// The default of `--storage.maxTraceDuration`.
+const MAX_TRACE_DURATION: Duration = Duration::from_secs(86_400);
+
 #[async_trait]
 impl SpanSource for MemoryStore {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
@@ -65,7 +70,13 @@ impl SpanSource for MemoryStore {
             .get(&plan.tenant)
             .map(|tenant| tenant.spans.as_slice())
             .unwrap_or_default();
-        let result = evaluate_plan(&plan, spans, &context)?;
+        let result = match plan.shape {
+            QueryShape::Summaries(_) | QueryShape::SpanGroups(_) if !context.is_for_erasure() => {
+                let horizon = TraceHorizon::new(plan.range, MAX_TRACE_DURATION);
+                evaluate_plan(&plan, &spans_within_horizon(spans, horizon), &context)?
+            }
+            _ => evaluate_plan(&plan, spans, &context)?,
+        };
         Ok(stream::once(async move { Ok(result) }).boxed())
     }
 }

@@ -29,9 +29,15 @@ pub enum FlushMode {
     OneBlock,
     /// After every second write, so that some spans are in blocks and some in the head.
     Mixed,
+    /// Several times within each write, so that most blocks have a single span.
+    TinyBlocks,
 }
 
+/// Limits the time that [`FlushMode::TinyBlocks`] spends on flushes.
+const MAX_BLOCKS_PER_WRITE: usize = 6;
+
 impl FlushMode {
+    /// The modes for every kind of store. Only the engine is also tested with [`Self::TinyBlocks`].
     pub const ALL: [Self; 4] = [Self::Head, Self::BlockPerWrite, Self::OneBlock, Self::Mixed];
 }
 
@@ -67,9 +73,17 @@ impl StoreHarness {
     }
 
     pub async fn write_as(&self, tenant: TenantId, spans: &[Span]) {
-        self.send(tenant, encode(spans))
-            .await
-            .expect("the store accepts valid spans");
+        let requests = match self.mode {
+            FlushMode::TinyBlocks if !spans.is_empty() => {
+                spans.chunks(spans.len().div_ceil(MAX_BLOCKS_PER_WRITE)).collect()
+            }
+            _ => vec![spans],
+        };
+        for request in requests {
+            self.send(tenant, encode(request))
+                .await
+                .expect("the store accepts valid spans");
+        }
     }
 
     /// Writes raw OTLP bytes, with the request id that a receiver would assign.
@@ -86,7 +100,7 @@ impl StoreHarness {
         self.has_unflushed_writes.store(true, Ordering::Relaxed);
         let number = self.writes.fetch_add(1, Ordering::Relaxed);
         match self.mode {
-            FlushMode::BlockPerWrite => self.store.flush().await,
+            FlushMode::BlockPerWrite | FlushMode::TinyBlocks => self.store.flush().await,
             FlushMode::Mixed if number.is_multiple_of(2) => self.store.flush().await,
             _ => {}
         }

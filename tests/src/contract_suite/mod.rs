@@ -17,6 +17,7 @@ mod dedup;
 mod differential;
 mod harness;
 mod limits;
+mod long_work;
 mod messages;
 mod pagination;
 mod random;
@@ -78,6 +79,8 @@ const CASES: &[ContractCase] = &cases![
     summaries::span_sets_are_grouped_and_filtered_by_aggregates,
     summaries::conditions_can_refer_to_parent_and_trace_fields,
     summaries::top_traces_are_found_among_many,
+    long_work::searches_match_spans_that_overlap_the_range,
+    long_work::conditions_see_a_workflow_of_several_days,
     tenants::tenants_see_only_their_own_spans,
     dedup::duplicate_request_counts_once,
     dedup::duplicate_span_counts_once,

@@ -7,6 +7,7 @@ use super::session::TempoSession;
 use crate::api_error::{PlainTextFormat, QueryApiError};
 use common_model::ids::TenantId;
 use common_model::time::TimeRange;
+use common_plan::contract::PlanHints;
 use common_plan::query::traces::{SpanSetStage, SummariesQuery, TraceSummary};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
 use common_server::tenancy::OtherTenants;
@@ -42,7 +43,7 @@ pub(crate) async fn find_traces(
 ) -> Result<Vec<TraceSummary>, QueryApiError<PlainTextFormat>> {
     let session = Arc::new(session);
     let query = parse_traceql(text).map_err(TempoApiError::into_format)?;
-    let traces = find_trace_summaries(session.clone(), (tenant, range), query, options).await?;
+    let traces = find_trace_summaries(session.clone(), (tenant, range), query, options, PlanHints::default()).await?;
     session.mark_completed();
     Ok(traces)
 }
@@ -54,6 +55,7 @@ pub(crate) async fn find_trace_summaries(
     (tenant, range): (TenantId, TimeRange),
     query: TraceQlQuery,
     options: SummariesQuery,
+    hints: PlanHints,
 ) -> Result<Vec<TraceSummary>, QueryApiError<PlainTextFormat>> {
     let tempo_session = TempoSession::new(session, OtherTenants::default());
     let run_search = async {
@@ -67,7 +69,7 @@ pub(crate) async fn find_trace_summaries(
                 ..options
             }),
         };
-        match tempo_session.run_plan(plan).await? {
+        match tempo_session.run_plan_with_hints(plan, hints).await? {
             QueryResult::Summaries { found, .. } => Ok(found),
             _ => Err(TempoApiError::unexpected()),
         }

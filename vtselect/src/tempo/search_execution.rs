@@ -11,7 +11,7 @@ use super::response::{TempoQueryProgress, to_search_metadata};
 use super::session::TempoSession;
 use common_model::ids::{TenantId, TraceId};
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::contract::QueryError;
+use common_plan::contract::{PlanHints, QueryError};
 use common_plan::query::traces::TraceSummary;
 use common_plan::query::{CompareOp, QueryPlan, QueryResult, QueryShape, ScanStats, TraceOrder};
 use common_plan::schedule::maybe_yield;
@@ -47,6 +47,8 @@ pub(super) struct RunningTempoSearch {
     seen_trace_ids: HashSet<TraceId>,
     /// Time subranges that remain to be searched. The next one is last.
     subranges: Vec<TimeRange>,
+    /// True if spans that started before the time range and last into it also match.
+    matches_overlap: bool,
     progress: TempoQueryProgress,
 }
 
@@ -79,6 +81,11 @@ impl RunningTempoSearch {
             return Err(TempoApiError::bad_request("maxDuration must not be below minDuration"));
         }
         let range = call.range()?;
+        let matches_overlap = match call.params.get("overlap") {
+            None | Some("true" | "1") => true,
+            Some("false" | "0") => false,
+            Some(_) => return Err(TempoApiError::bad_request("overlap: expected true or false")),
+        };
         let session = call.begin_session(api).await?;
         let mut search = match query {
             Some(query) => TraceQlSearch::new(&links::resolve_links(&session, call.tenant, range, query).await?)?,
@@ -111,6 +118,7 @@ impl RunningTempoSearch {
             remaining_traces,
             seen_trace_ids: HashSet::new(),
             subranges,
+            matches_overlap,
             progress,
         })
     }
@@ -127,7 +135,9 @@ impl RunningTempoSearch {
             filter: self.search.filter.clone(),
             shape: QueryShape::Summaries(self.search.summaries_query(limit, self.spans_per_set)),
         };
-        let QueryResult::Summaries { mut found, stats } = self.session.run_plan(plan).await? else {
+        // Traces are sorted by the start of their matching span, so those that started earlier belong to the last part.
+        let hints = PlanHints::for_search(self.matches_overlap && self.subranges.is_empty() && range.start.0 > 0);
+        let QueryResult::Summaries { mut found, stats } = self.session.run_plan_with_hints(plan, hints).await? else {
             return Err(TempoApiError::unexpected());
         };
         // A trace that also has older spans is found again. It has already been returned in full.

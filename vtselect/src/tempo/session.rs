@@ -2,7 +2,7 @@
 //! merged.
 
 use common_model::ids::TraceId;
-use common_plan::contract::{QueryContext, QueryError};
+use common_plan::contract::{PlanHints, QueryContext, QueryError};
 use common_plan::query::traces::TraceSummary;
 use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape};
 use common_plan::schedule::maybe_yield;
@@ -47,6 +47,15 @@ impl TempoSession {
 
     /// Runs a plan and returns its merged result.
     pub(super) async fn run_plan(&self, plan: QueryPlan) -> Result<QueryResult, QueryError> {
+        self.run_plan_with_hints(plan, PlanHints::default()).await
+    }
+
+    /// Like [`Self::run_plan`]. A session that extrapolates ignores the hints.
+    pub(super) async fn run_plan_with_hints(
+        &self,
+        plan: QueryPlan,
+        hints: PlanHints,
+    ) -> Result<QueryResult, QueryError> {
         let collected = async {
             let mut merged = QueryResult::empty_for(&plan);
             for tenant in [plan.tenant].iter().chain(&self.other_tenants.0) {
@@ -57,7 +66,7 @@ impl TempoSession {
                 let mut parts = if self.extrapolates {
                     self.session.stream_extrapolated(tenant_plan).await?
                 } else {
-                    self.session.stream(tenant_plan).await?
+                    self.session.stream_with_hints(tenant_plan, hints).await?
                 };
                 while let Some(part) = parts.next().await {
                     merged = self.merge_results(merged, part?).await?;

@@ -51,4 +51,18 @@ pub struct PlanHints {
     /// has more groups than this. A store may then read the newest spans first and stop once it has more. A result with
     /// fewer groups stays exact. 0 if all groups are needed.
     pub enough_groups: usize,
+    /// The caller lists traces, and also expects those whose matching span was still running at the start of the time
+    /// range: see [`SearchRange`](crate::query::traces::SearchRange). A store that ignores this causes a caveat. Never
+    /// set it for a plan that copies or deletes data.
+    pub matches_overlap: bool,
+}
+
+impl PlanHints {
+    /// Returns the hints of a trace search.
+    pub fn for_search(matches_overlap: bool) -> Self {
+        Self {
+            matches_overlap,
+            ..Self::default()
+        }
+    }
 }

@@ -46,6 +46,7 @@ pub fn query_to_proto(
         picks_exemplars: context.picks_exemplars(),
         has_exclusive_traces: context.has_exclusive_traces(),
         names_only: context.is_names_only(),
+        matches_overlap: context.options().hints.matches_overlap,
         enough_groups: context.enough_groups().unwrap_or_default() as u64,
         trace_limit: context.trace_limit().map(|limit| proto::TraceSizeLimit {
             spans: limit.spans as u64,
@@ -98,6 +99,7 @@ pub fn query_from_proto(
         hints: PlanHints {
             counts_rows: request.counts_rows,
             names_only: request.names_only,
+            matches_overlap: request.matches_overlap,
             picks_exemplars: request.picks_exemplars,
             has_exclusive_traces: request.has_exclusive_traces,
             enough_groups: usize::try_from(request.enough_groups).unwrap_or(usize::MAX),

@@ -56,6 +56,7 @@ pub fn write_caveats(caveats: &QueryCaveats, end: &mut AnswerEnd) {
     end.sampled = caveats.has_estimate(Estimate::Sampled);
     end.sampling_signs = caveats.sampling_signs().0;
     end.reads_sampling_settings = true;
+    end.reads_matches_overlap = true;
     end.partial_cause = caveats.recorded_causes();
     for (trace, stored_spans) in caveats.truncated_traces() {
         let trace_id = Bytes::copy_from_slice(&trace.0);
@@ -73,6 +74,12 @@ fn read_caveats(end: &AnswerEnd, context: &QueryContext) -> Result<(), QueryErro
     caveats.add_estimate_if(Estimate::Sampled, end.sampled);
     caveats.add_sampling_signs(sampling_signs(end, context));
     caveats.add_cause(&end.partial_cause);
+    if !end.reads_matches_overlap && context.options().hints.matches_overlap {
+        caveats.add(
+            CaveatReason::LongSpans,
+            "a storage node runs an earlier release, which does not find spans that started before the time range",
+        );
+    }
     for truncated in &end.truncated_traces {
         let id = <[u8; 16]>::try_from(&truncated.trace_id[..]);
         let id = id.map_err(|_| invalid_response("the id of a truncated trace does not have 16 bytes"))?;

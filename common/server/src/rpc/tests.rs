@@ -403,6 +403,24 @@ fn a_storage_node_applies_the_sampling_settings_of_its_caller() {
 }
 
 #[test]
+fn a_node_that_ignores_overlap_causes_a_caveat() {
+    for (is_requested, reads_matches_overlap, caveats) in [(true, false, 1), (true, true, 0), (false, false, 0)] {
+        let context = QueryContext::unlimited().with_hints(PlanHints::for_search(is_requested));
+        let end = proto::AnswerEnd {
+            reads_matches_overlap,
+            ..Default::default()
+        };
+        let frame = proto::AnswerFrame {
+            end: Some(end),
+            ..Default::default()
+        };
+        let mut assembler = ResultAssembler::new(context.clone(), Arc::default(), WireSchema::V3);
+        assert!(assembler.add(frame).is_ok());
+        assert_eq!(context.caveats().list().len(), caveats);
+    }
+}
+
+#[test]
 fn a_node_that_ignores_the_sampling_settings_causes_a_warning() {
     let signs = |settings: SamplingSettings, end: proto::AnswerEnd| {
         let context = sampling_context(&settings);

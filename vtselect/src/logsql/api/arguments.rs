@@ -33,12 +33,13 @@ use vtselect_runner::query::{ParamError, QueryLanguage, QueryRequest, ResultKind
 const MAX_FORM_BYTES: usize = 4 << 20;
 
 /// The arguments that [`LogsqlArgs::is_enabled`] reads, and the spellings of their values.
-const SWITCHES: [&str; 6] = [
+const SWITCHES: [&str; 7] = [
     "explain",
     "extrapolate",
     "few",
     "ignore_pipes",
     "keep_const_fields",
+    "overlap",
     "raw",
 ];
 const ON: [&str; 6] = ["1", "t", "true", "y", "yes", "on"];
@@ -93,6 +94,8 @@ pub(super) struct LogsqlRequest {
     pub(super) query: LogsqlQuery,
     /// The time range given by `start` and `end`.
     pub(super) window: RequestWindow,
+    /// True if the query's own `_time` filter has a lower bound.
+    pub(super) has_own_start: bool,
     /// The evaluation time of the query, in Unix nanoseconds.
     pub(super) eval_time: i64,
     pub(super) timeout: Option<Duration>,
@@ -396,6 +399,7 @@ impl LogsqlArgs {
         Ok(LogsqlRequest {
             timeout: self.timeout()?,
             extrapolates: self.is_enabled("extrapolate"),
+            has_own_start: query.time_range().start > 0,
             args: self,
             query,
             window: RequestWindow {

@@ -4,6 +4,7 @@
 use axum::extract::{Request, State};
 use axum::response::Response;
 use common_plan::contract::CaveatReason;
+use common_plan::contract::PlanHints;
 use common_plan::query::traces::{SpanCounts, SummariesQuery, TraceSummary};
 use common_plan::query::{
     Column, ColumnRows, QueryResult, QueryShape, ResultRowBatch, RowProjection, RowValues, SpanExpr, TraceOrder,
@@ -14,7 +15,7 @@ use std::sync::Arc;
 use utoipa::ToSchema;
 
 use super::LogsqlApi;
-use super::arguments::{LogsqlArgs, LogsqlFilterParams};
+use super::arguments::{LogsqlArgs, LogsqlFilterParams, LogsqlRequest};
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::pagination::{MAX_LISTED_TRACES, TraceListCursor};
 use crate::logsql::run::LogsqlEngine;
@@ -41,6 +42,7 @@ const DEFAULT_LIMIT: usize = 50;
         ("limit" = Option<u64>, Query, maximum = 10000, description = "Traces per page. Default: 50."),
         ("before" = Option<String>, Query, description = "The `next` value of the previous page."),
         ("column" = Option<Vec<String>>, Query, description = "Fields of the matching span to return."),
+        ("overlap" = Option<bool>, Query, description = "Also match spans still running at `start`. Default: true."),
     ),
     responses(
         (status = 200, description = "One page of traces.", body = TraceListPage),
@@ -55,7 +57,7 @@ pub(super) async fn traces(State(api): State<Arc<LogsqlApi>>, request: Request) 
 
 async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {
     let request = LogsqlArgs::from_request(request).await?.into_filter()?;
-    let params = TraceListParams::from_args(&request.args)?;
+    let params = TraceListParams::from_request(&request)?;
     api.execute_json(&request, None, move |engine, query, out| {
         params.query_page(engine, query, out)
     })
@@ -67,6 +69,7 @@ struct TraceListParams {
     order: TraceOrder,
     limit: usize,
     before: TraceListCursor,
+    matches_overlap: bool,
     /// The requested fields of the matching span.
     layout: RowLayout,
 }
@@ -144,7 +147,9 @@ pub(super) fn parse_order(args: &LogsqlArgs) -> Result<TraceOrder, LogsqlApiErro
 }
 
 impl TraceListParams {
-    fn from_args(args: &LogsqlArgs) -> Result<Self, LogsqlApiError> {
+    fn from_request(request: &LogsqlRequest) -> Result<Self, LogsqlApiError> {
+        let args = &request.args;
+        let allows_overlap = args.get("overlap").is_none() || args.is_enabled("overlap");
         let order = parse_order(args)?;
         let limit = match usize::try_from(args.get_u64("limit")?) {
             Ok(0) => DEFAULT_LIMIT,
@@ -164,6 +169,8 @@ impl TraceListParams {
         Ok(Self {
             order,
             limit,
+            // `_time` always refers to the start of a span.
+            matches_overlap: allows_overlap && request.window.start > 0 && !request.has_own_start,
             before: args
                 .get("before")
                 .map(str::parse::<TraceListCursor>)
@@ -186,7 +193,8 @@ impl TraceListParams {
         let columns = columns.into_iter().map(SpanExpr::Column).collect();
         let search_limit = self.before.search_limit(self.limit);
         let shape = QueryShape::Summaries(SummariesQuery::new(search_limit, self.order, 1, columns));
-        let (result, _account) = engine.execute_shape(query, shape)?;
+        let (result, _account) =
+            engine.execute_shape_with_hints(query, shape, PlanHints::for_search(self.matches_overlap))?;
         let found = match &result {
             QueryResult::Summaries { found, .. } => found.as_slice(),
             _ => &[],

@@ -69,7 +69,7 @@ impl LogsqlEngine {
         }
     }
 
-    fn with_hints(&self, hints: PlanHints) -> Self {
+    pub(super) fn with_hints(&self, hints: PlanHints) -> Self {
         Self {
             inner: self.inner.clone(),
             hints,

@@ -1,5 +1,6 @@
 //! Queries without pipes, in which a `QueryShape` specifies what to compute from the spans that match the filter.
 
+use common_plan::contract::PlanHints;
 use common_plan::query::{QueryPlan, QueryResult, QueryShape};
 
 use super::LogsqlEngine;
@@ -21,6 +22,19 @@ impl LogsqlEngine {
         shape: QueryShape,
     ) -> Result<(QueryResult, MemoryReservation), ExecError> {
         self.execute_plan(self.plan_for_shape(query, shape)?)
+    }
+
+    /// Like [`Self::execute_shape`], with hints that do not apply to subqueries.
+    ///
+    /// # Errors
+    /// Same as [`Self::execute_shape`].
+    pub fn execute_shape_with_hints(
+        &self,
+        query: &LogsqlQuery,
+        shape: QueryShape,
+        hints: PlanHints,
+    ) -> Result<(QueryResult, MemoryReservation), ExecError> {
+        self.with_hints(hints).execute_plan(self.plan_for_shape(query, shape)?)
     }
 
     /// Runs a plan. Returns the complete result and the reservation for its memory. Blocks.

@@ -9,6 +9,7 @@ use crate::mcp::tool::{END, McpTool, OPERATION, SERVICE, START, ToolParameter, T
 use crate::mcp::tool_call::McpToolCall;
 use crate::tempo::find_trace_summaries;
 use common_model::value::AttrValue;
+use common_plan::contract::PlanHints;
 use common_plan::query::traces::{SummariesQuery, TraceSummary};
 use common_plan::query::{Column, TraceOrder};
 use vtselect_runner::query::ResultKind;
@@ -60,6 +61,7 @@ fn run(call: &McpToolCall) -> ToolResult {
         scope,
         query,
         summaries_query,
+        PlanHints::for_search(true),
     ))?;
     let Some(example) = found.first().map(|trace| trace.trace_id) else {
         return empty_result::explain(call, &selection, Vec::new(), "No traces found");

@@ -6,7 +6,7 @@ use crate::store::StoreView;
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::otlp::ResourceCache;
-use common_model::time::TimeRange;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::schedule::QueryThreadPool;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -36,6 +36,16 @@ impl ColdPartitions {
             query.pool = pool;
         }
     }
+}
+
+/// The cold partitions that a query of recent data leaves out. The methods look for signs that this changes its result.
+/// They may block on the local disk, but never access object storage.
+pub trait UnreadPartitions: Send + Sync {
+    /// True if a span seems to last until `time`.
+    fn has_span_lasting_until(&self, time: UnixNanos) -> bool;
+
+    /// True if a trace with one of these hashes seems to have spans in the partitions.
+    fn has_any_trace(&self, hashes: &[u64]) -> bool;
 }
 
 /// Combines the local trace index with the index of the cold partitions.

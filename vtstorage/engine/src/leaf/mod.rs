@@ -43,7 +43,7 @@ mod weights;
 use crate::store::Engine;
 
 pub use aggregate::rollup::{ReaderRole, RollupMaintenance, RollupSources};
-pub use cold::ColdPartitions;
+pub use cold::{ColdPartitions, UnreadPartitions};
 pub use query::{CorruptionFlag, TraceIndex};
 pub use replication::{
     DigestBuilder, DownsampleRequest, DuplicateSearch, ExportStream, KnownSpans, TenantTraceSet, WalRepairState,

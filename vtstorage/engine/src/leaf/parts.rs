@@ -32,14 +32,24 @@ pub(super) fn execute(query: &Arc<LeafQuery>, part_query: &PartQuery) -> Result<
 
 fn inventory(query: &LeafQuery, all_days: bool) -> PartInventory {
     let mut inventory = PartInventory {
-        max_trace_duration: summaries::TraceWindow::margin(query),
+        max_trace_duration: query.max_trace_duration,
         ..PartInventory::default()
     };
-    let distance = inventory.max_trace_duration.filter(|_| !all_days);
-    for block in query.blocks_near(distance.unwrap_or(Duration::MAX)) {
-        let summary = &block.summary;
-        let starts = TimeRange::new(UnixNanos(summary.min_start), UnixNanos(summary.max_start));
-        inventory.add(starts, summary.rows_of(query.tenant()).into());
+    match query.max_trace_duration.filter(|_| !all_days) {
+        Some(distance) => {
+            for block in query.blocks_near(distance) {
+                inventory.add(block.summary.starts(), block.summary.rows_of(query.tenant()).into());
+            }
+        }
+        None => {
+            let totals = query
+                .view
+                .partitions()
+                .flat_map(|partition| partition.blocks.of_tenant(query.tenant()));
+            for total in totals.filter(|total| query.has_epoch(total.epoch)) {
+                inventory.add(total.starts, total.rows);
+            }
+        }
     }
     for block in query.blocks_near(CHILD_SEARCH_MARGIN) {
         let summary = &block.summary;

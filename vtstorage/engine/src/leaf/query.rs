@@ -4,6 +4,7 @@ use super::extent::ExtentFilter;
 use super::filter::{FieldBound, RowFilter, TokenCondition};
 use super::group_filters::GroupFilterProbe;
 use super::hidden::HiddenRowFilter;
+use super::summaries::DistantSearch;
 use super::weights;
 use crate::store::{HeadBatch, HeadReaderGuard, RollupStore, StoreView, UsageMeter};
 use common_cluster::{Extent, SlotSet};
@@ -11,6 +12,7 @@ use common_model::ids::{Epoch, TenantId};
 use common_model::otlp::ResourceCache;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::traces::SearchRange;
 use common_plan::query::{QueryPlan, ScanStats, SpanField, TraceOrder};
 use common_plan::schedule::{QueryThreadPool, maybe_yield, with_memory_scope};
 use std::cmp::Reverse;
@@ -82,9 +84,11 @@ pub(super) struct LeafQuery {
     pub(super) meter: Option<UsageMeter>,
     /// `None` if the query must read the spans themselves.
     pub(super) rollups: Option<Arc<RollupStore>>,
-    /// How far before and after a matching span to search for the other spans of its trace. `None` searches all
-    /// partitions.
+    /// The distance of the [horizon](common_plan::query::traces::TraceHorizon) from the time range. `None` searches all
+    /// partitions for every trace.
     pub(super) max_trace_duration: Option<Duration>,
+    pub(super) distant_search: DistantSearch,
+    matches_overlap: bool,
     /// The slots and epochs that this node is queried for. `None` on a standalone node, which serves all of them.
     extent: Option<ExtentFilter>,
     corruption_policy: CorruptionPolicy,
@@ -150,6 +154,7 @@ impl LeafQuery {
         let hidden = HiddenRowFilter::compile(plan.take_hidden_spans())?;
         let filter = RowFilter::compile(&plan.candidate_filter())?;
         Ok(Self {
+            matches_overlap: SearchRange::for_plan(&plan, &context).matches_overlap,
             plan,
             filter,
             group_filters: None,
@@ -162,6 +167,7 @@ impl LeafQuery {
             meter: None,
             rollups: None,
             max_trace_duration: None,
+            distant_search: DistantSearch::default(),
             extent: None,
             corruption_policy: CorruptionPolicy::Fail,
             counters: ScanCounters::default(),
@@ -219,6 +225,13 @@ impl LeafQuery {
         self.plan.tenant
     }
 
+    pub(super) fn search_range(&self) -> SearchRange {
+        SearchRange {
+            times: self.plan.range,
+            matches_overlap: self.matches_overlap,
+        }
+    }
+
     /// Returns the plan's time range as a bound on the start time.
     pub(super) fn start_time_bound(&self) -> FieldBound {
         FieldBound {
@@ -237,10 +250,14 @@ impl LeafQuery {
 
     /// Returns the head batches that may have spans in the time range and the extent.
     pub(super) fn candidate_heads(&self) -> impl Iterator<Item = &HeadBatch> {
-        let range = self.plan.range;
+        let range = self.search_range();
         self.heads()
             .filter(|head| self.has_epoch(head.batch.epoch))
-            .filter(move |head| range.overlaps(UnixNanos(head.min_start), UnixNanos(head.max_start)))
+            .filter(move |head| {
+                range
+                    .starts(head.max_duration)
+                    .overlaps(UnixNanos(head.min_start), UnixNanos(head.max_start))
+            })
     }
 
     /// Returns the blocks that may contain matching spans of the plan's tenant in its time range and the extent,
@@ -269,6 +286,9 @@ impl LeafQuery {
     fn candidate_blocks_newest_first(&self) -> Result<impl Iterator<Item = Arc<StoredBlock>> + '_, StorageError> {
         let tenant = self.plan.tenant;
         let range = self.plan.range;
+        let earlier = self
+            .matches_overlap
+            .then(|| self.view.blocks_lasting_until(tenant, range.start));
         let blocks: Box<dyn Iterator<Item = Arc<StoredBlock>>> = match self.filter.required_traces() {
             Some(traces) if traces.len() <= self.max_useful_lookups() => {
                 let hashes: Vec<u64> = traces.iter().map(|trace| trace.hash()).collect();
@@ -276,6 +296,7 @@ impl LeafQuery {
                     .index
                     .blocks_of_traces_within(&self.view, tenant, &hashes, range)?
                     .concat();
+                blocks.extend(earlier.into_iter().flatten().cloned());
                 blocks.sort_by_key(|block| (Reverse(block.summary.max_start), block.id));
                 blocks.dedup_by_key(|block| (block.day, block.id));
                 self.record_blocks_considered(blocks.len());
@@ -283,7 +304,8 @@ impl LeafQuery {
             }
             _ => {
                 self.record_blocks_considered(self.blocks_in_partitions());
-                Box::new(self.view.blocks_newest_first(tenant, range).cloned())
+                let in_range = self.view.blocks_newest_first(tenant, range);
+                Box::new(in_range.chain(earlier.into_iter().flatten()).cloned())
             }
         };
         Ok(blocks.filter(|block| self.is_candidate(block)))
@@ -303,7 +325,8 @@ impl LeafQuery {
     /// True unless the summary of a block rules it out.
     pub(super) fn is_candidate(&self, block: &StoredBlock) -> bool {
         let starts = block.summary.starts();
-        self.plan.range.overlaps(starts.start, starts.end)
+        let matching_starts = self.search_range().starts(block.summary.max_duration);
+        matching_starts.overlaps(starts.start, starts.end)
             && self.has_tenant_rows(block)
             && self.has_epoch(block.epoch())
             && self.filter.may_match_summary(&block.summary)

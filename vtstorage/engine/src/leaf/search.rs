@@ -197,12 +197,14 @@ pub(super) fn rows_reaching_threshold(
     order: TraceOrder,
     threshold: Option<u64>,
 ) -> Result<Option<RowSet>, StorageError> {
-    let mut range = query.start_time_bound();
+    let range = query.search_range();
+    let mut start = query.start_time_bound();
+    start.min = range.starts(rows.max_duration()).start.0;
     let min_rank = threshold.unwrap_or_default();
-    match order {
+    let bounds: &[FieldBound] = match order {
         TraceOrder::Newest => {
-            range.min = range.min.max(min_rank);
-            query.filter.select(rows, query.tenant(), &[range])
+            start.min = start.min.max(min_rank);
+            &[start]
         }
         TraceOrder::Slowest => {
             let duration = FieldBound {
@@ -210,8 +212,17 @@ pub(super) fn rows_reaching_threshold(
                 min: min_rank,
                 max: u64::MAX,
             };
-            query.filter.select(rows, query.tenant(), &[duration, range])
+            &[duration, start]
         }
+    };
+    let (first_start, _) = rows.start_range();
+    let range_start = range.times.start.0;
+    if first_start.max(start.min) < range_start {
+        query
+            .filter
+            .select_lasting_until(rows, query.tenant(), bounds, range_start)
+    } else {
+        query.filter.select(rows, query.tenant(), bounds)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The entry points for queries: implements `SpanSource` for the engine, and prepares queries from other nodes.
 
+use super::UnreadPartitions;
 use super::aggregate::usage::cpu::required_values;
 use super::group_filters::GroupFilterProbe;
 use super::query::{CorruptionFlag, LeafQuery, TraceIndex, mark_partial_or_fail};
@@ -171,6 +172,12 @@ impl PreparedLeafQuery {
     /// Adds cold partitions to the query's view.
     pub fn with_cold_partitions(mut self, cold: ColdPartitions) -> Self {
         cold.add_to(&mut self.query);
+        self
+    }
+
+    /// Lets the query report that it misses spans in these partitions.
+    pub fn with_unread_partitions(mut self, unread: Option<Arc<dyn UnreadPartitions>>) -> Self {
+        self.query.distant_search.unread = unread;
         self
     }
 

@@ -184,6 +184,11 @@ pub trait RowSource {
     /// Returns the earliest and latest span start time in nanoseconds.
     fn start_range(&self) -> (u64, u64);
 
+    /// Returns an upper bound on the span durations in nanoseconds, without reading them.
+    fn max_duration(&self) -> u64 {
+        u64::MAX
+    }
+
     /// Loads the values of `column` for at least the selected rows. A source may return more rows (whole pages), but
     /// never fewer, and not the same for each column. Returns `None` if no row has a value.
     fn load(&mut self, column: &Column, selection: &RowSet) -> Result<Option<LoadedColumn>, StorageError>;

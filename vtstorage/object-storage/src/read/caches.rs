@@ -46,6 +46,8 @@ impl OpenRun {
 pub(super) struct OpenObject {
     pub(super) day: Date,
     pub(super) entry: ObjectEntry,
+    /// No span of the object ends later.
+    pub(super) max_end: u64,
     /// Id of the object's first block. The other blocks have consecutive ids. It also identifies the object in cache
     /// keys.
     pub(super) first_block_id: BlockId,
@@ -204,6 +206,12 @@ impl BucketCaches {
             Arc::new(OpenObject {
                 day,
                 first_block_id: allocate_block_ids(entry.blocks.len().max(1)),
+                max_end: entry
+                    .blocks
+                    .iter()
+                    .map(|block| block.max_start.saturating_add(block.max_duration))
+                    .max()
+                    .unwrap_or(0),
                 entry,
                 number,
                 local_index: local_index.clone(),

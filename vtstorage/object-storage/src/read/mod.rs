@@ -15,6 +15,7 @@
 //! | `caches`, `index_sync` | The node's caches in memory and on disk |
 //! | `erased` | Hides erased data in objects that cannot be rewritten yet |
 //! | `failures` | The runs that queries could not read |
+//! | `unread` | Signs that a query of recent data misses cold spans |
 
 mod budget;
 mod caches;
@@ -27,6 +28,7 @@ mod objects;
 mod prefetch;
 mod requests;
 mod source;
+mod unread;
 
 pub use erased::PendingErasures;
 

@@ -210,7 +210,7 @@ impl ChunkSource for ColdBlockSource {
 }
 
 /// Returns the pages of an object's trace index that may contain some of `traces`, sorted by offset.
-fn pages_for(object: &OpenObject, traces: &[(u64, usize)]) -> Vec<ObjectPiece> {
+pub(super) fn pages_for(object: &OpenObject, traces: &[(u64, usize)]) -> Vec<ObjectPiece> {
     let in_slots = object.traces_in_slots(traces);
     let mut pages: Vec<ObjectPiece> = in_slots
         .flat_map(|(hash, _)| object.entry.pages_for_trace(hash))
@@ -221,7 +221,7 @@ fn pages_for(object: &OpenObject, traces: &[(u64, usize)]) -> Vec<ObjectPiece> {
 }
 
 /// Returns the numbers of the blocks that these pages list for a trace.
-fn look_up<'a>(
+pub(super) fn look_up<'a>(
     object: &'a OpenObject,
     pages: &'a [(ObjectPiece, Bytes)],
     hash: u64,
@@ -243,16 +243,30 @@ pub(super) struct ColdTraceIndex(pub(super) Arc<ColdBlockSource>);
 impl TraceIndex for ColdTraceIndex {
     fn blocks_of_traces(
         &self,
+        view: &StoreView,
+        tenant: TenantId,
+        hashes: &[u64],
+    ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
+        self.blocks_of_traces_within(view, tenant, hashes, TimeRange::ALL)
+    }
+
+    fn blocks_of_traces_within(
+        &self,
         _view: &StoreView,
         _tenant: TenantId,
         hashes: &[u64],
+        window: TimeRange,
     ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
         let source = &self.0;
         let mut traces: Vec<(u64, usize)> = hashes.iter().copied().zip(0..).collect();
         traces.sort_unstable();
         let mut found = vec![Vec::new(); hashes.len()];
         let mut blocks_by_rank = HashMap::new();
-        let pieces_by_object = source.objects.iter().map(|object| (object, pages_for(object, &traces)));
+        let objects = source
+            .objects
+            .iter()
+            .filter(|object| window.overlaps(object.day.start(), object.day.end()));
+        let pieces_by_object = objects.map(|object| (object, pages_for(object, &traces)));
         source.downloader.for_each_index(pieces_by_object, |object, pages| {
             for (hash, index) in object.traces_in_slots(&traces) {
                 for block in look_up(object, pages, hash).filter_map(|number| source.objects.block(object, number)) {

@@ -11,11 +11,12 @@ use common_cluster::{Extent, NodeResponsePart, NodeResponseStream, Slot, SlotSet
 use common_model::date::Date;
 use common_model::time::TimeRange;
 use common_plan::contract::{CaveatReason, QueryContext, QueryError, QueryResultStream, SpanSource};
+use common_plan::query::parts::PartQuery;
 use common_plan::query::{QueryPlan, QueryShape};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use std::sync::Arc;
 use std::time::Duration;
-use vtstorage_engine::leaf::{ColdPartitions, Leaf};
+use vtstorage_engine::leaf::{ColdPartitions, Leaf, UnreadPartitions};
 use vtstorage_object_storage::{BucketQuery, BucketStore, RunDescriptor};
 
 /// Maximum number of attempts of a query while partitions are being released from disk or rewritten.
@@ -30,6 +31,9 @@ const MAX_PARTIAL_RESTARTS: usize = 8;
 /// Number of result parts that a query buffers if partial results are allowed. Until the first part is sent, it can
 /// restart without an unreadable run.
 const BUFFERED_PARTS: usize = 16;
+
+/// Number of cold partitions that are checked for spans which a query of recent data misses.
+const CHECKED_UNREAD_DAYS: u32 = 14;
 
 /// Interval between two rechecks of failed reads.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -103,6 +107,7 @@ impl ColdReadScope {
             QueryShape::Differences(_) | QueryShape::DifferencesOf(..) | QueryShape::DifferencesOverTime(..) => {
                 Self::InRange
             }
+            QueryShape::Part(PartQuery::Matching { .. } | PartQuery::Stored(_)) => Self::InRange,
             QueryShape::Part(_) | QueryShape::Restricted(_) => Self::WholeTraces,
             QueryShape::Usage(_) => Self::Nothing,
         }
@@ -444,6 +449,21 @@ impl TieringService {
         visible_runs(tiering, downsampling.as_deref(), is_read, query.slots().as_ref())
     }
 
+    /// Returns the newest partitions that exist only in object storage, if the query could miss their long traces.
+    fn unread_partitions(&self, query: &TieredQuery) -> Option<Arc<dyn UnreadPartitions>> {
+        let bucket = self.bucket.as_ref().filter(|_| query.plan.shape.needs_whole_traces())?;
+        let tiering = self.engine.cold_partitions();
+        let days = self.engine.tenant_first_day(query.plan.tenant)..tiering.first_day_on_disk;
+        let is_checked = |day| days.contains(&day) && day + CHECKED_UNREAD_DAYS >= days.end;
+        let runs = visible_runs(
+            &tiering,
+            Some(&self.engine.downsampling()),
+            is_checked,
+            query.slots().as_ref(),
+        );
+        (!runs.is_empty()).then(|| bucket.unread_partitions(query.plan.tenant, runs))
+    }
+
     /// Queries local partitions only. Excludes the local copies of partitions that this or another node reads from
     /// object storage.
     async fn query_local(&self, query: &TieredQuery, first_local_day: Date) -> Result<NodeResponseStream, QueryError> {
@@ -455,19 +475,22 @@ impl TieringService {
         if !matches!(plan.shape, QueryShape::Usage(_) | QueryShape::TracesById(_)) {
             plan.range = TimeRange::new(plan.range.start.max(first_local_day.start()), plan.range.end);
         }
+        let unread = self.unread_partitions(query);
         match &query.extent {
             // The local copy of a cold partition would conceal that a trace continues in another node's part.
             Some(extent) if matches!(plan.shape, QueryShape::Part(_)) => {
                 let prepared = Leaf(&self.engine).prepare_within(plan, extent.clone(), context)?;
                 prepared.without_days_before(first_local_day).start_for_node()
             }
-            Some(extent) => Leaf(&self.engine).query_within(plan, extent.clone(), context),
-            None => Ok(self
-                .engine
-                .query(plan, context)
-                .await?
-                .map_ok(NodeResponsePart::Part)
-                .boxed()),
+            Some(extent) => {
+                let prepared = Leaf(&self.engine).prepare_within(plan, extent.clone(), context)?;
+                prepared.with_unread_partitions(unread).start_for_node()
+            }
+            None => {
+                let prepared = Leaf(&self.engine).prepare(plan, context)?;
+                let results = prepared.with_unread_partitions(unread).start()?;
+                Ok(results.map_ok(NodeResponsePart::Part).boxed())
+            }
         }
     }
 

@@ -1,6 +1,7 @@
 //! Compiles a trace-level query into the filters and columns that a store must provide for each span, and the stages
 //! that run on them.
 
+use super::SearchRange;
 use super::evaluator::TraceEvaluator;
 use super::pieces::PartialSummary;
 use super::sets::TraceSpanSet;
@@ -12,7 +13,7 @@ use crate::query::eval::{CompiledExpr, CompiledFilter, matches};
 use crate::query::{ArithmeticOp, Column, ColumnAccess as _, CompareOp, SpanExpr, SpanField, SpanFilter, TraceOrder};
 use common_model::ids::TraceId;
 use common_model::span::{Span, Trace};
-use common_model::time::{TimeRange, UnixNanos};
+use common_model::time::UnixNanos;
 use common_model::value::AttrValue;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -154,13 +155,13 @@ impl CompiledTraceQuery {
     }
 
     /// Evaluates a trace, and returns its sort key if it matches.
-    pub fn evaluate(&self, spans: &TraceSpans<'_>, range: TimeRange) -> Option<u64> {
+    pub fn evaluate(&self, spans: &TraceSpans<'_>, range: SearchRange) -> Option<u64> {
         let evaluator = TraceEvaluator::new(&self.columns, spans);
         self.best_rank(spans, &evaluator.run(&self.stages), range)
     }
 
     /// Returns the summary of a trace if it matches. The query must have been created by [`Self::with_summaries`].
-    pub fn summarize(&self, trace_id: TraceId, spans: &TraceSpans<'_>, range: TimeRange) -> Option<TraceSummary> {
+    pub fn summarize(&self, trace_id: TraceId, spans: &TraceSpans<'_>, range: SearchRange) -> Option<TraceSummary> {
         let evaluator = TraceEvaluator::new(&self.columns, spans);
         let sets = evaluator.run(&self.stages);
         let rank = self.best_rank(spans, &sets, range)?;
@@ -177,7 +178,7 @@ impl CompiledTraceQuery {
         &self,
         trace_id: TraceId,
         spans: &TraceSpans<'_>,
-        range: TimeRange,
+        range: SearchRange,
     ) -> Option<PartialSummary> {
         let builder = self.summary_builder.as_ref()?;
         let evaluator = TraceEvaluator::new(&self.columns, spans);
@@ -198,20 +199,23 @@ impl CompiledTraceQuery {
         })
     }
 
-    fn best_rank(&self, spans: &TraceSpans<'_>, sets: &[TraceSpanSet], range: TimeRange) -> Option<u64> {
+    fn best_rank(&self, spans: &TraceSpans<'_>, sets: &[TraceSpanSet], range: SearchRange) -> Option<u64> {
         let matched = sets.iter().flat_map(|set| &set.spans);
         matched.filter_map(|span| self.rank(&spans.node(*span), range)).max()
     }
 
-    fn rank(&self, node: &SpanNode, range: TimeRange) -> Option<u64> {
-        range.contains(UnixNanos(node.start)).then_some(match self.order {
-            TraceOrder::Newest => node.start,
-            TraceOrder::Slowest => node.duration,
-        })
+    fn rank(&self, node: &SpanNode, range: SearchRange) -> Option<u64> {
+        range
+            .includes(UnixNanos(node.start), node.duration)
+            .then_some(match self.order {
+                TraceOrder::Newest => node.start,
+                TraceOrder::Slowest => node.duration,
+            })
     }
 
     /// Like `summarize`, for a fully materialized trace.
-    pub fn summarize_trace(&self, trace: &Trace, range: TimeRange) -> Option<TraceSummary> {
+    pub fn summarize_trace(&self, trace: &Trace, range: impl Into<SearchRange>) -> Option<TraceSummary> {
+        let range = range.into();
         let mut summary = None;
         let Ok(()) = self.build_table(&trace.spans).for_each_trace(|_, spans| {
             summary = self.summarize(trace.trace_id, &spans, range);

@@ -3,7 +3,7 @@
 //! A condition operates on span sets. A trace starts with one set: its spans that match
 //! [`QueryPlan::filter`](super::QueryPlan). Each [`SpanSetStage`] turns its input sets into new ones, and empty sets
 //! are dropped. The trace matches if a remaining set has a span within the plan's time range. Spans outside the range
-//! take part like all others, because a trace is always evaluated as a whole.
+//! take part like all others, because a trace is evaluated as a whole: see [`SearchRange`] and [`TraceHorizon`].
 //!
 //! The spans of a trace are ordered by start, span id, kind and name. A span's parent is the first span with its parent
 //! span id. If parents form a cycle, the first span of the cycle has no parent. The root of the trace is the first span
@@ -18,6 +18,7 @@ mod evaluator;
 mod forest;
 mod groups;
 mod pieces;
+mod range;
 mod required;
 mod sets;
 mod summary;
@@ -30,6 +31,7 @@ pub use candidates::candidate_filter;
 pub use compiled::CompiledTraceQuery;
 pub use groups::{CompiledSpanGroupsQuery, SpanFunction, SpanGroupKey, SpanGroupsQuery};
 pub use pieces::PartialSummary;
+pub use range::{SearchRange, TraceHorizon};
 pub use required::required_span_filter;
 pub use summary::{MatchedSpan, MatchedSpanSet, RootSpan, SpanCounts, TraceSummary};
 pub use table::{SpanNode, TraceSpanTable, TraceSpans};

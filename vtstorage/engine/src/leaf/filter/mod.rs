@@ -8,6 +8,7 @@ mod computed;
 mod cost;
 mod eval;
 mod field;
+mod overlap;
 mod picker;
 mod predicate;
 mod select;

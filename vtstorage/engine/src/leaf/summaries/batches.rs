@@ -6,6 +6,7 @@ use super::locate::{BlockTraceParts, NumberedTraces};
 use super::pieces::{PieceBudget, TracePieces, find_missing_parents};
 use super::rows::{TraceRows, read_unrestricted};
 use super::slices::SourceSlice;
+use super::whole::{HeadRowsByTrace, TraceLocations};
 use super::window::TraceWindow;
 use crate::leaf::fanout;
 use crate::leaf::query::LeafQuery;
@@ -16,7 +17,6 @@ use common_model::ids::TraceId;
 use common_plan::contract::QueryContext;
 use common_plan::query::traces::{CompiledTraceQuery, TraceSpanTable, TraceSpans};
 use common_plan::schedule::maybe_yield;
-use hashbrown::HashMap;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -37,11 +37,11 @@ const MAX_SPANS_PER_BATCH: usize = 1 << 18;
 /// Describes this work in memory limit errors.
 const MEMORY_PURPOSE: &str = "evaluating conditions on whole traces";
 
-/// Determines which spans of the traces are loaded.
+/// Says where most spans of the traces are, and which of them groups count.
 #[derive(Clone)]
 pub(super) enum SpanLoadScope {
     Window(TraceWindow),
-    /// The spans in the window of a slice. Groups count only the spans of the slice itself.
+    /// The window of a slice. Groups count only the spans of the slice itself.
     Slice(Arc<SourceSlice>),
 }
 
@@ -78,9 +78,8 @@ pub(super) fn filter_map_traces<T: Send + 'static>(
     let memory = query.context.scoped();
     memory.reserve(traces.len() * BYTES_PER_TRACE, MEMORY_PURPOSE)?;
     let traces = Arc::new(NumberedTraces::new(traces));
-    let head_rows = find_head_rows(query, &traces)?;
-    let blocks = Arc::new(BlockTraceParts::find(query, scope.window(query), &traces)?);
-
+    let TraceLocations { head_rows, blocks } = TraceLocations::find(query, scope.window(query), &traces)?;
+    let blocks = Arc::new(blocks);
     let numbers = 0..traces.ids.len() as u32;
     let mut is_kept = vec![true; traces.ids.len()];
     if let Some(prefilter) = &trace_query.prefilter {
@@ -116,9 +115,6 @@ pub(super) fn filter_map_traces<T: Send + 'static>(
     let found = std::mem::take(&mut *runner.results.lock());
     Ok(found)
 }
-
-/// Maps a trace number to its rows in the heads, as pairs of head index and row.
-type HeadRowsByTrace = HashMap<u32, Vec<(usize, u32)>>;
 
 /// The state shared by the threads that process the batches.
 struct TraceBatchRunner<T, L> {
@@ -267,20 +263,4 @@ impl<T, L: Fn(&CompiledTraceQuery, TraceId, &TraceSpans<'_>) -> Result<Option<T>
         }
         Ok(())
     }
-}
-
-/// Finds the rows of `traces` in the heads, within the query's extent.
-fn find_head_rows(query: &LeafQuery, traces: &NumberedTraces) -> Result<HeadRowsByTrace, StorageError> {
-    let mut found = HeadRowsByTrace::new();
-    for (head_index, head) in query.heads().enumerate() {
-        maybe_yield()?;
-        for (row_index, row) in (0..).zip(&head.batch.rows) {
-            if let Some(trace) = traces.number(&row.trace_id)
-                && query.is_in_extent(head.batch.epoch, row.hash)
-            {
-                found.entry(trace).or_default().push((head_index, row_index));
-            }
-        }
-    }
-    Ok(found)
 }

@@ -5,7 +5,7 @@ use super::PreparedTraceQuery;
 use super::batches::{self, SpanLoadScope};
 use super::prefilter::TracePrefilter;
 use super::required::RequiredSpan;
-use super::slices::{SliceCandidates, SourceSlice};
+use super::slices::SourceSlice;
 use crate::leaf::aggregate::merged::MergedGroups;
 use crate::leaf::aggregate::rooted::{self, RootedAggregation};
 use crate::leaf::query::LeafQuery;
@@ -61,44 +61,39 @@ impl PreparedSpanGroups {
         slices: &[Arc<SourceSlice>],
     ) -> Result<(AggregateGroups, usize), StorageError> {
         let mut total = MergedGroups::new(self.query.empty_groups());
+        let trace_count: usize = slices.iter().map(|slice| slice.trace_count).sum();
+        let max_roots = SourceSlice::max_traces(query).min(trace_count / 2);
+        let required = match &self.required_root {
+            Some(span) => span.find_traces(query, trace_count, max_roots)?,
+            None => None,
+        };
         for slice in slices {
-            self.add_slice(query, slice, &mut total)?;
+            let allowed_traces = required.as_ref().map(|required| required.traces.clone());
+            let candidates = slice.candidates(query, allowed_traces, TraceOrder::Newest, None)?;
+            self.add_slice(query, slice, &candidates.traces, &mut total)?;
         }
         Ok(total.into_groups())
     }
 
-    /// Adds the spans of one slice.
+    /// Adds the spans that `traces` have in one slice.
     fn add_slice(
         &self,
         query: &Arc<LeafQuery>,
         slice: &Arc<SourceSlice>,
+        traces: &[TraceId],
         total: &mut MergedGroups,
     ) -> Result<(), StorageError> {
-        let candidates = self.candidates(query, slice)?;
-        let traces = &candidates.traces;
         if traces.is_empty() {
             return Ok(());
         }
         let Some(rooted) = &self.rooted else {
             return self.evaluate(query, slice, traces, total);
         };
-        let blocks = slice.window(query).blocks_with(query, traces)?;
-        let root_blocks = blocks.into_iter().map(|entry| entry.block).collect();
         let (ambiguous, (groups, reserved)) =
-            rooted::group_spans(query, rooted, traces, slice.sources(query), root_blocks)?;
+            rooted::group_spans(query, rooted, traces, slice.sources(query), slice.window(query))?;
         query.context.release(reserved);
         total.add(groups, &query.context)?;
         self.evaluate(query, slice, &ambiguous, total)
-    }
-
-    /// Returns the candidate traces of a slice.
-    fn candidates(&self, query: &Arc<LeafQuery>, slice: &SourceSlice) -> Result<SliceCandidates, StorageError> {
-        let required = match &self.required_root {
-            Some(span) => span.find_traces(query, slice.window(query), slice.trace_count, slice.trace_count / 2)?,
-            None => None,
-        };
-        let allowed_traces = required.as_ref().map(|required| required.traces.clone());
-        slice.candidates(query, allowed_traces, TraceOrder::Newest, None)
     }
 
     /// Evaluates `traces`, and adds their remaining spans that belong to the slice.

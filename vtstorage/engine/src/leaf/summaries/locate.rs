@@ -6,8 +6,7 @@ use crate::leaf::query::LeafQuery;
 use common_model::ids::TraceId;
 use common_model::invariant::DebugUnwrap;
 use hashbrown::HashMap;
-use parking_lot::Mutex;
-use std::ops::{ControlFlow, Range};
+use std::ops::Range;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockRows, StoredBlock};
@@ -52,34 +51,28 @@ pub(super) struct BlockTraceParts {
 }
 
 impl BlockTraceParts {
-    /// Finds the parts of `traces` within the window and the query's extent, ordered by block day and id.
-    pub(super) fn find(
+    /// Finds the parts of `traces` within the query's extent in those of `blocks` that have any. Returns each block with
+    /// the result of `examine`, which runs while it is open.
+    pub(super) fn find<T: Send + 'static>(
         query: &Arc<LeafQuery>,
-        window: TraceWindow,
+        blocks: Vec<BlockWithTraces>,
         traces: &Arc<NumberedTraces>,
-    ) -> Result<Vec<Self>, StorageError> {
-        let blocks = window.blocks_with(query, &traces.ids)?;
-        let found: Arc<Mutex<Vec<Self>>> = Arc::default();
-        let shared_query = query.clone();
-        let shared_found = found.clone();
+        examine: impl Fn(&LeafQuery, &mut BlockRows<'_>, &[TracePart]) -> Result<T, StorageError> + Send + Sync + 'static,
+    ) -> Result<Vec<(Self, T)>, StorageError> {
+        let shared = query.clone();
         let traces = traces.clone();
-        fanout::for_each(&query.pool, query.pool.threads(), blocks.len(), move |index| {
-            if let Some(candidate) = blocks.get(index) {
-                let parts = shared_query.read_unrestricted_block(&candidate.block, |rows| {
-                    find_parts_in_block(&shared_query, rows, candidate, &traces)
-                })?;
-                if !parts.is_empty() {
-                    let block = candidate.block.clone();
-                    shared_found.lock().push(Self { block, parts });
+        let found = fanout::map_in_parallel(query, blocks, move |candidate| {
+            shared.read_unrestricted_block(&candidate.block, |rows| {
+                let parts = find_parts_in_block(&shared, rows, &candidate, &traces)?;
+                if parts.is_empty() {
+                    return Ok(None);
                 }
-            }
-            Ok(ControlFlow::Continue(()))
+                let examined = examine(&shared, rows, &parts)?;
+                let block = candidate.block.clone();
+                Ok(Some((Self { block, parts }, examined)))
+            })
         })?;
-        let mut found = std::mem::take(&mut *found.lock());
-        // Of two equal records of a span, the one loaded first is used. The order must be fixed so that every slice
-        // uses the same one.
-        found.sort_by_key(|found| (found.block.day, found.block.id));
-        Ok(found)
+        Ok(found.into_iter().flatten().collect())
     }
 
     /// Returns the parts of the traces with these numbers.
@@ -94,7 +87,8 @@ impl BlockTraceParts {
 pub(in crate::leaf) fn stored_traces(query: &Arc<LeafQuery>, traces: &[TraceId]) -> Result<Vec<TraceId>, StorageError> {
     let traces = Arc::new(NumberedTraces::new(traces));
     let mut found: Vec<u32> = Vec::new();
-    for block in BlockTraceParts::find(query, TraceWindow::new(query.plan.range), &traces)? {
+    let blocks = TraceWindow::new(query.plan.range).blocks_with(query, &traces.ids)?;
+    for (block, ()) in BlockTraceParts::find(query, blocks, &traces, |_, _, _| Ok(()))? {
         found.extend(block.parts.iter().map(|part| part.trace));
     }
     for head in query.candidate_heads() {

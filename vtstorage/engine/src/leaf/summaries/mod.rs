@@ -6,12 +6,13 @@
 //! thousand candidates are not enough, the rest of the time range is processed in `slices`, so that memory usage does
 //! not grow with the range.
 //!
-//! `window` determines on which days to search for the other spans of a candidate, and `locate` finds them there.
+//! `window` and `distant` find the blocks with the other spans of a candidate, and `locate` and `whole` their rows.
 //! `prefilter`, `parent_join` and `structural` rule out most traces block by block. `batches` splits the remaining
 //! traces into batches that fit into memory, and `load` reads the columns that the conditions need. If few traces have
 //! the requested root, `required` finds them directly. `pieces` splits a trace that does not fit into memory.
 
 mod batches;
+pub(super) mod distant;
 mod groups;
 mod load;
 mod locate;
@@ -24,8 +25,10 @@ mod slices;
 mod structural;
 #[cfg(test)]
 mod tests;
+mod whole;
 mod window;
 
+pub(super) use distant::DistantSearch;
 pub(super) use groups::PreparedSpanGroups;
 pub(super) use locate::stored_traces;
 pub(super) use rows::{RowLocation, TraceRows, read_unrestricted};
@@ -154,6 +157,10 @@ impl PreparedSummaries {
     /// Sends the summaries of the matching traces. Always sends at least one partial result.
     pub(super) fn send(&self, query: &Arc<LeafQuery>, parts: &LeafResultSender) -> Result<(), StorageError> {
         let traces = self.find_best_traces(query)?;
+        // Cold spans start earlier than all others, so they cannot enter a full list of the newest traces.
+        if traces.len() < self.query.limit || self.query.order == TraceOrder::Slowest {
+            distant::report_unread_spans(query);
+        }
         for traces in traces.chunks(SUMMARIES_PER_PART) {
             let found = self.summarize(query, traces)?;
             let bytes = found.iter().map(TraceSummary::memory_bytes).sum();
@@ -171,30 +178,8 @@ impl PreparedSummaries {
 
     /// Returns the summaries of `traces`, in any order.
     fn summarize(&self, query: &Arc<LeafQuery>, traces: &[TraceId]) -> Result<Vec<TraceSummary>, StorageError> {
-        let range = query.plan.range;
-        let window = TraceWindow::around(query, range);
-        let mut found = self.summarize_in(query, window, traces)?;
-        if window != TraceWindow::UNLIMITED {
-            // Few traces are summarized, so it is affordable to search all days for those that visibly continue outside
-            // the window.
-            let continues = |summary: &mut TraceSummary| summary.orphans > 0 || summary.end > window.end();
-            let incomplete: Vec<TraceId> = found
-                .extract_if(.., continues)
-                .map(|summary| summary.trace_id)
-                .collect();
-            found.extend(self.summarize_in(query, TraceWindow::UNLIMITED, &incomplete)?);
-        }
-        Ok(found)
-    }
-
-    /// Like [`Self::summarize`], from the spans in `window`.
-    fn summarize_in(
-        &self,
-        query: &Arc<LeafQuery>,
-        window: TraceWindow,
-        traces: &[TraceId],
-    ) -> Result<Vec<TraceSummary>, StorageError> {
-        let range = query.plan.range;
+        let range = query.search_range();
+        let window = TraceWindow::around(query, range.times);
         // With each summary, whether it has all the sets and spans that the query asks for.
         let summaries: Arc<Mutex<HashMap<TraceId, (PartialSummary, bool)>>> = Arc::default();
         let shared = summaries.clone();
@@ -236,7 +221,7 @@ impl PreparedSummaries {
             if let (Some(span), None) = (&self.required_root, &required) {
                 let max_roots = candidates.evaluated_count.saturating_mul(ROOTS_PER_CANDIDATE);
                 let max_roots = max_roots.max(MAX_INITIAL_ROOTS).min(max_traces);
-                required = span.find_traces(query, window, estimate_trace_count(query), max_roots)?;
+                required = span.find_traces(query, estimate_trace_count(query), max_roots)?;
                 let traces = required.as_ref().map(|required| required.traces.clone());
                 match traces {
                     Some(ids_with_root) if ids_with_root.len() <= limit.saturating_mul(2) => {
@@ -330,7 +315,7 @@ impl PreparedSummaries {
         traces: &[TraceId],
         window: TraceWindow,
     ) -> Result<Vec<(TraceId, u64)>, StorageError> {
-        let range = query.plan.range;
+        let range = query.search_range();
         let scope = SpanLoadScope::Window(window);
         batches::filter_map_traces(query, &self.match_query, traces, scope, move |compiled, id, spans| {
             Ok(compiled.evaluate(spans, range).map(|rank| (id, rank)))

@@ -1,23 +1,29 @@
 //! Finds the traces that contain the span required by a condition on their root, so that no other traces have to be
-//! evaluated. The root may be in any block of the window, even outside the time range. However, statistics rule out
+//! evaluated. The root may be in any block, even outside the time range. However, statistics rule out
 //! most blocks, and only one column is read from the rest.
 
-use super::slices::SPANS_PER_TRACE;
+use super::distant;
+use super::slices::{SPANS_PER_TRACE, SourceSlice};
 use super::window::TraceWindow;
-use crate::leaf::filter::RowFilter;
+use crate::leaf::filter::{FieldBound, RowFilter};
 use crate::leaf::query::LeafQuery;
+use crate::leaf::rows::ScanSource;
 use crate::leaf::scan;
-use crate::leaf::search::{BYTES_PER_ID, SearchCandidates};
+use crate::leaf::search::{self, BYTES_PER_ID, SearchCandidates};
 use common_model::ids::TraceId;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{QueryContext, QueryError};
-use common_plan::query::SpanFilter;
 use common_plan::query::traces::{SpanSetStage, required_span_filter};
+use common_plan::query::{SpanField, SpanFilter, TraceOrder};
+use hashbrown::HashSet;
 use parking_lot::Mutex;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::StoredBlock;
+use vtstorage_format::rows::{RowSet, RowSource};
 
 /// A filter for a span that every matching trace must contain.
 pub(super) struct RequiredSpan(Arc<RowFilter>);
@@ -49,16 +55,17 @@ impl RequiredSpan {
         required_span_filter(filter, stages).map(compile).transpose()
     }
 
-    /// Finds the traces that contain the span. Returns `None` if more than `max_spans` spans in the window match, or if
-    /// the window has so many blocks that evaluating all of the up to `max_candidates` candidates is cheaper.
+    /// Finds the traces that contain the span, including all such candidates. Returns `None` if more than `max_spans`
+    /// spans match, or if there are so many blocks that evaluating all of the up to `max_candidates` candidates is
+    /// cheaper.
     pub(super) fn find_traces(
         &self,
         query: &Arc<LeafQuery>,
-        window: TraceWindow,
         max_candidates: usize,
         max_spans: usize,
     ) -> Result<Option<RequiredTraces>, StorageError> {
-        let blocks = window.blocks(query);
+        let since_horizon = TimeRange::new(distant::horizon(query).time, UnixNanos::MAX);
+        let blocks = TraceWindow::new(since_horizon).blocks(query);
         if blocks.len() * query.index.lookups_per_block_scan() > max_candidates {
             return Ok(None);
         }
@@ -67,9 +74,38 @@ impl RequiredSpan {
             span_count: AtomicUsize::new(0),
             traces: Mutex::default(),
         });
+        if !self.scan(query, scan::heads_and_blocks(query, blocks), &found, max_spans)? {
+            return Ok(None);
+        }
+        let Some(earlier) = earlier_blocks(query)? else {
+            return Ok(None);
+        };
+        if !self.scan(
+            query,
+            earlier.into_iter().map(ScanSource::Block).collect(),
+            &found,
+            max_spans,
+        )? {
+            return Ok(None);
+        }
+        let traces = std::mem::take(&mut *found.traces.lock());
+        Ok(Some(RequiredTraces {
+            traces: Arc::new(traces.into_iter().collect()),
+            _reserved: found,
+        }))
+    }
+
+    /// Adds the matches in `sources` to `found`. Returns false if it then has more than `max_spans`.
+    fn scan(
+        &self,
+        query: &Arc<LeafQuery>,
+        sources: Vec<ScanSource>,
+        found: &Arc<RequiredSpanMatches>,
+        max_spans: usize,
+    ) -> Result<bool, StorageError> {
         let filter = self.0.clone();
         let shared = found.clone();
-        scan::for_each(query, scan::heads_and_blocks(query, blocks), move |query, reader| {
+        scan::for_each(query, sources, move |query, reader| {
             let source = reader.source();
             let rows = filter.select(source, query.tenant(), &[])?;
             if let Some(rows) = rows.filter(|rows| !rows.is_empty()) {
@@ -86,15 +122,93 @@ impl RequiredSpan {
             }
             Ok(ControlFlow::Continue(()))
         })?;
-        if found.span_count.load(Ordering::Relaxed) > max_spans {
-            return Ok(None);
-        }
-        let traces = std::mem::take(&mut *found.traces.lock());
-        Ok(Some(RequiredTraces {
-            traces: Arc::new(traces.into_iter().collect()),
-            _reserved: found,
-        }))
+        Ok(found.span_count.load(Ordering::Relaxed) <= max_spans)
     }
+}
+
+/// Returns the blocks before the horizon that may hold the root of a candidate, or `None` if too many candidates would
+/// have to be looked up.
+fn earlier_blocks(query: &Arc<LeafQuery>) -> Result<Option<Vec<Arc<StoredBlock>>>, StorageError> {
+    if !distant::has_earlier_spans(query) {
+        return Ok(Some(Vec::new()));
+    }
+    let horizon = distant::horizon(query).time;
+    let sources = scan::candidate_sources(query)?;
+    let before_horizon = || {
+        query
+            .view
+            .blocks_newest_first(query.tenant(), TimeRange::new(UnixNanos(0), horizon))
+    };
+    let is_scan_cheaper = before_horizon().nth(sources.len()).is_none();
+    let mut blocks: Vec<_> = if is_scan_cheaper && query.distant_search.unread.is_none() {
+        before_horizon().cloned().collect()
+    } else {
+        let Some(mut traces) = rootless_candidates(query, sources)? else {
+            return Ok(None);
+        };
+        traces.extend(distant::bridging_traces(query)?);
+        let found = distant::blocks_before_horizon(query, &traces)?;
+        found.into_iter().map(|found| found.block).collect()
+    };
+    blocks.retain(|block| block.summary.max_start < horizon.0);
+    Ok(Some(blocks))
+}
+
+/// Returns the candidates without a root since the horizon in `sources`, or `None` if they do not fit into memory.
+fn rootless_candidates(query: &Arc<LeafQuery>, sources: Vec<ScanSource>) -> Result<Option<Vec<TraceId>>, StorageError> {
+    let max_traces = SourceSlice::max_traces(query);
+    let memory = query.context.scoped();
+    let rootless: Arc<Mutex<HashSet<TraceId>>> = Arc::default();
+    let shared = rootless.clone();
+    let shared_memory = memory.clone();
+    // Most traces have their root in the same block, so they never enter the set.
+    scan::for_each(query, sources.clone(), move |query, reader| {
+        let source = reader.source();
+        let matching = search::rows_reaching_threshold(query, source, TraceOrder::Newest, None)?;
+        let Some(matching) = matching.filter(|rows| !rows.is_empty()) else {
+            return Ok(ControlFlow::Continue(()));
+        };
+        let roots = recent_roots(query, source)?;
+        let mut traces = source.trace_runs(query.tenant(), &matching)?;
+        traces.retain(|(_, rows)| !roots.contains_any(rows));
+        traces.dedup_by_key(|(trace, _)| *trace);
+        shared_memory.reserve(traces.len() * BYTES_PER_ID, "looking for the roots of traces")?;
+        let mut rootless = shared.lock();
+        rootless.extend(traces.into_iter().map(|(trace, _)| trace));
+        Ok(if rootless.len() > max_traces {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        })
+    })?;
+    if rootless.lock().len() > max_traces {
+        return Ok(None);
+    }
+    let shared = rootless.clone();
+    scan::for_each(query, sources, move |query, reader| {
+        if shared.lock().is_empty() {
+            return Ok(ControlFlow::Break(()));
+        }
+        let roots = recent_roots(query, reader.source())?;
+        let rooted = reader.source().trace_runs(query.tenant(), &roots)?;
+        let mut rootless = shared.lock();
+        for (trace, _) in rooted {
+            rootless.remove(&trace);
+        }
+        Ok(ControlFlow::Continue(()))
+    })?;
+    let traces = rootless.lock().drain().collect();
+    Ok(Some(traces))
+}
+
+fn recent_roots(query: &LeafQuery, source: &mut dyn RowSource) -> Result<RowSet, StorageError> {
+    let is_recent = FieldBound {
+        field: SpanField::Start,
+        min: distant::horizon(query).time.0,
+        max: u64::MAX,
+    };
+    let roots = RowFilter::compile(&SpanFilter::without_parent())?.select(source, query.tenant(), &[is_recent])?;
+    Ok(roots.unwrap_or_else(|| RowSet::empty(source.row_count())))
 }
 
 /// Estimates the number of traces in the heads and blocks of the time range.

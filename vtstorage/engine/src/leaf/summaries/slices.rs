@@ -114,7 +114,9 @@ impl SourceSlice {
     }
 
     pub(super) fn window(&self, query: &LeafQuery) -> TraceWindow {
-        TraceWindow::around(query, self.range)
+        // The range ends before its start if the slice has only long spans that started earlier.
+        let TimeRange { start, end } = self.range;
+        TraceWindow::around(query, TimeRange::new(start, end.max(start)))
     }
 
     pub(super) fn sources(&self, query: &LeafQuery) -> Vec<ScanSource> {

@@ -1,6 +1,7 @@
 //! Compares summaries of random traces with the reference implementation, for any distribution of spans over heads and
 //! blocks.
 
+mod long_traces;
 mod roots;
 mod slices;
 

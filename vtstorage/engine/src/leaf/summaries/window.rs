@@ -1,8 +1,4 @@
-//! The time window that is searched for the other spans of a candidate trace.
-//!
-//! Any stored day could hold another span of a trace, but searching all of them would make the cost of a query grow
-//! with the retention. The window is therefore the time range of the candidates, widened on both sides by
-//! [`LeafQuery::max_trace_duration`].
+//! Finds the blocks of a time window that hold some traces, by a scan or by the index, whichever is cheaper.
 
 use crate::leaf::fanout;
 use crate::leaf::query::LeafQuery;
@@ -13,12 +9,8 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::time::Duration;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, StoredBlock};
-
-/// A store with at most this many blocks is searched completely, because a window would save almost nothing.
-pub(super) const SMALL_STORE_BLOCKS: usize = 32;
 
 /// Number of traces that one thread looks up in the index at a time.
 const TRACES_PER_LOOKUP: usize = 1 << 12;
@@ -51,34 +43,22 @@ impl BlockWithTraces {
 }
 
 impl TraceWindow {
-    pub(super) const UNLIMITED: Self = Self(TimeRange::ALL);
-
     pub(in crate::leaf) fn new(starts: TimeRange) -> Self {
         Self(starts)
     }
 
-    /// Returns how far from a span the other spans of its trace are searched, or `None` if there is no limit.
-    pub(in crate::leaf) fn margin(query: &LeafQuery) -> Option<Duration> {
-        let is_small_store = query.view.blocks().nth(SMALL_STORE_BLOCKS).is_none();
-        query.max_trace_duration.filter(|_| !is_small_store)
-    }
-
-    /// Returns the window for traces that have a span in `range`.
+    /// Returns the window in which nearly all traces with a span in `range` are complete.
     pub(super) fn around(query: &LeafQuery, range: TimeRange) -> Self {
-        match Self::margin(query) {
-            Some(margin) => Self(TimeRange::new(
-                range.start.saturating_sub(margin),
-                range.end.saturating_add(margin),
-            )),
-            None => Self::UNLIMITED,
-        }
+        Self(query.max_trace_duration.map_or(TimeRange::ALL, |margin| {
+            TimeRange::new(range.start.saturating_sub(margin), range.end.saturating_add(margin))
+        }))
     }
 
-    pub(super) fn end(self) -> UnixNanos {
-        self.0.end
+    pub(in crate::leaf) fn starts(self) -> TimeRange {
+        self.0
     }
 
-    fn overlaps(self, block: &StoredBlock) -> bool {
+    pub(super) fn overlaps(self, block: &StoredBlock) -> bool {
         let summary = &block.summary;
         self.0
             .overlaps(UnixNanos(summary.min_start), UnixNanos(summary.max_start))
@@ -111,7 +91,12 @@ impl TraceWindow {
         Ok(self.blocks(query).into_iter().map(scanned).collect())
     }
 
-    fn look_up(self, query: &Arc<LeafQuery>, traces: &[TraceId]) -> Result<Vec<BlockWithTraces>, StorageError> {
+    /// Like [`Self::blocks_with`], but always uses the index.
+    pub(super) fn look_up(
+        self,
+        query: &Arc<LeafQuery>,
+        traces: &[TraceId],
+    ) -> Result<Vec<BlockWithTraces>, StorageError> {
         // Sort in index order, so that each thread reads one contiguous range of the index.
         let mut sorted: Vec<(u64, u32)> = traces.iter().map(TraceId::hash).zip(0..).collect();
         sorted.sort_unstable();

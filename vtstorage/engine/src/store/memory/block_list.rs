@@ -1,7 +1,7 @@
 //! The blocks of a partition, with statistics that spare queries a visit to each of them.
 
 use common_model::ids::{Epoch, TenantId};
-use common_model::time::TimeRange;
+use common_model::time::{TimeRange, UnixNanos};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -30,6 +30,7 @@ pub(crate) struct BlockListStats {
     /// Includes superseded rows.
     pub(crate) rows: u64,
     pub(crate) memory_bytes: usize,
+    max_duration: u64,
     pub(crate) by_tenant: BTreeMap<TenantId, Vec<TenantBlocks>>,
     /// Indexes into the list, by descending latest start.
     newest_first: Vec<u32>,
@@ -68,6 +69,16 @@ impl BlockList {
         self.stats().by_tenant.get(&tenant).map_or(&[], Vec::as_slice)
     }
 
+    /// Like [`Self::newest_first`], for the blocks whose spans all start before `time`, and may last until then.
+    pub(crate) fn lasting_until(&self, tenant: TenantId, time: UnixNanos) -> impl Iterator<Item = &Arc<StoredBlock>> {
+        let first_start = UnixNanos(time.0.saturating_sub(self.stats().max_duration));
+        self.newest_first(tenant, TimeRange::new(first_start, time))
+            .filter(move |block| {
+                let gap = time.0.saturating_sub(block.summary.max_start);
+                (1..=block.summary.max_duration).contains(&gap)
+            })
+    }
+
     /// Returns the blocks with rows of `tenant` that overlap `range`, by descending latest start.
     pub(crate) fn newest_first(&self, tenant: TenantId, range: TimeRange) -> impl Iterator<Item = &Arc<StoredBlock>> {
         let indexes = match self.of_tenant(tenant) {
@@ -90,6 +101,7 @@ impl BlockListStats {
             version: NEXT_VERSION.fetch_add(1, Ordering::Relaxed),
             rows: 0,
             memory_bytes: 0,
+            max_duration: 0,
             by_tenant: BTreeMap::new(),
             newest_first,
         };
@@ -100,6 +112,7 @@ impl BlockListStats {
     fn add(&mut self, block: &StoredBlock) {
         let summary = &block.summary;
         self.rows += u64::from(summary.rows);
+        self.max_duration = self.max_duration.max(summary.max_duration);
         self.memory_bytes += size_of::<StoredBlock>()
             + OVERHEAD_BYTES_PER_BLOCK
             + size_of_val(&*summary.tenant_rows)

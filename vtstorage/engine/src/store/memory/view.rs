@@ -8,6 +8,7 @@ use crate::store::policy::first_days::TenantFirstDays;
 use crate::store::policy::variants::{VariantSelector, VariantSnapshot};
 use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
+use common_model::span::duration_nanos;
 use common_model::time::{TimeRange, UnixNanos};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,13 +23,16 @@ pub struct HeadBatch {
     /// Earliest and latest span start, in nanoseconds
     pub min_start: u64,
     pub max_start: u64,
+    pub max_duration: u64,
     pub superseded: Arc<SupersededRows>,
 }
 
 impl HeadBatch {
     pub fn new(batch: SpanBatch) -> Self {
         let (min_start, max_start) = batch.start_range();
+        let durations = batch.rows.iter().map(|row| duration_nanos(row.start, row.end));
         Self {
+            max_duration: durations.max().unwrap_or(0),
             batch: Arc::new(batch),
             min_start,
             max_start,
@@ -380,6 +384,17 @@ impl StoreView {
     ) -> impl Iterator<Item = &Arc<StoredBlock>> {
         let partitions = self.partitions_within(range).rev();
         partitions.flat_map(move |partition| partition.blocks.newest_first(tenant, range))
+    }
+
+    /// Returns the blocks with rows of `tenant` whose spans all start before `time`, and may last until then. They are
+    /// ordered by descending latest start.
+    pub(crate) fn blocks_lasting_until(
+        &self,
+        tenant: TenantId,
+        time: UnixNanos,
+    ) -> impl Iterator<Item = &Arc<StoredBlock>> {
+        let partitions = self.partitions.range(..=time.day()).rev();
+        partitions.flat_map(move |(_, partition)| partition.blocks.lasting_until(tenant, time))
     }
 
     /// Like [`Self::blocks_newest_first`], ordered by day and id.

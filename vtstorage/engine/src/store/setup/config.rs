@@ -175,10 +175,10 @@ pub struct StorageConfig {
     #[arg(long = "storage.queryThreads", default_value_t = 0)]
     pub storage_query_threads: usize,
 
-    /// How far before and after a matching span a query looks for the other spans of its trace, to evaluate conditions
-    /// on whole traces and to summarize the traces that it finds. Results are exact for traces whose spans all start
-    /// within this time. Lookups by trace id, retention rules and erasures always see all spans of a trace. 0: search
-    /// all partitions, so the cost of these queries grows with the retention
+    /// How far before its time range a query looks for the other spans of every trace, to evaluate conditions on whole
+    /// traces and to summarize the traces that it finds. It looks further only for traces that have no root since then.
+    /// Lookups by trace id, retention rules and erasures always see all spans of a trace. 0: search all partitions for
+    /// every trace, so the cost of these queries grows with the retention
     #[arg(long = "storage.maxTraceDuration", default_value = "1d")]
     pub storage_max_trace_duration: Period,
 

@@ -170,6 +170,10 @@ impl RowSource for BlockRows<'_> {
         self.header().tenant_rows(tenant)
     }
 
+    fn max_duration(&self) -> u64 {
+        self.header().max_duration
+    }
+
     fn start_range(&self) -> (u64, u64) {
         (self.header().min_start, self.header().max_start)
     }

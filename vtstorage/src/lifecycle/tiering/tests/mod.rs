@@ -4,6 +4,7 @@
 mod disk_space;
 mod downsampling;
 mod first_adoption;
+mod long_work;
 mod losses;
 mod old_settings;
 mod partial_restore;

@@ -6,9 +6,10 @@ use common_model::ids::Epoch;
 use common_model::span::SpanKind;
 use common_model::time::UnixNanos;
 use common_model::value::Attribute;
+use common_plan::contract::PlanHints;
 use common_plan::query::graph::{CallFunction, ServiceGraphQuery};
 use common_plan::query::traces::{SpanFunction, SpanGroupKey, SpanGroupsQuery, SummariesQuery};
-use common_plan::query::{AggregateGroups, Predicate, SpanExpr, TraceField};
+use common_plan::query::{AggregateGroups, CompareOp, Predicate, SpanExpr, TraceField};
 use std::ops::Range;
 
 const HOUR: u64 = 3_600_000_000_000;
@@ -357,4 +358,28 @@ async fn a_retry_that_arrives_during_a_query_counts_once() {
         assert_eq!(check(&fixture, &graph(CallFunction::Calls)).await, 0);
         assert!(arriving.lock().is_empty());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn conditions_see_a_trace_whose_parts_are_days_apart() {
+    let mut fixture = cluster_with_large_nodes(&[1, 2]);
+    let [mut client, server] = call(0);
+    client.end.0 += 3 * HOUR;
+    store_at_hour(&mut fixture, 1, client, 1);
+    store_at_hour(&mut fixture, 2, server, 100);
+    let limit = SpanExpr::Value((48 * HOUR).cast_signed().into());
+    let is_long = SpanFilter::compare(SpanExpr::Trace(TraceField::Duration), CompareOp::Greater, limit);
+    let at_hour = |hour: u64, plan: QueryPlan| QueryPlan {
+        range: TimeRange::new(UnixNanos(hour * HOUR), UnixNanos((hour + 1) * HOUR)),
+        filter: is_long.clone(),
+        ..plan
+    };
+    for hour in [1, 100] {
+        for plan in [best(3, TraceOrder::Newest), counts_by_root()] {
+            assert_eq!(check(&fixture, &at_hour(hour, plan)).await, 2);
+        }
+    }
+    let context = QueryContext::unlimited().with_hints(PlanHints::for_search(true));
+    let while_running = collect(&fixture.source, at_hour(3, best(3, TraceOrder::Newest)), context).await;
+    assert_eq!(describe(&while_running.unwrap()).len(), 1);
 }

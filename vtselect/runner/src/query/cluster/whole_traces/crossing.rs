@@ -105,7 +105,7 @@ impl CrossingTraces {
         scopes: &[ListingScope],
     ) -> Result<Self, Interruption> {
         let lists = list_in_parts(fanout, split, scopes, MAX_TRACES_PER_REQUEST).await?;
-        let window = split.with_trace_margin(&listed_starts(&lists));
+        let window = TimeRanges::from(TimeRange::ALL);
         let found = look_up_in_parts(fanout, split, &lists, TraceList::all, &window).await?;
         let traces = found.into_iter().flatten().collect();
         Ok(Self { traces, lists, window })

@@ -6,7 +6,9 @@ use common_cluster::Extent;
 use common_model::span::{Span, Trace};
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::graph::add_trace_calls;
-use common_plan::query::traces::{CompiledSpanGroupsQuery, CompiledTraceQuery, SummariesQuery, TraceSummary};
+use common_plan::query::traces::{
+    CompiledSpanGroupsQuery, CompiledTraceQuery, SearchRange, SummariesQuery, TraceHorizon, TraceSummary,
+};
 use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape, TraceOrder, eval};
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -27,14 +29,14 @@ pub(super) async fn evaluate_candidates(
 ) -> Result<(), QueryError> {
     let QueryShape::Summaries(query) = &plan.shape else {
         let candidates = CandidateReader::open(fanout, plan, usize::MAX, TraceOrder::Newest, extent).await?;
-        return send_groups(fanout, plan, candidates).await;
+        return send_groups(fanout, plan, TraceHorizon::UNLIMITED, candidates).await;
     };
     let mut candidate_limit = query.limit.max(INITIAL_CANDIDATES);
     loop {
         let mut candidates = CandidateReader::open(fanout, plan, candidate_limit, query.order, extent.clone()).await?;
         let is_exhausted = candidates.unread_count() < candidate_limit;
         let lowest_rank = candidates.lowest_rank().unwrap_or(0);
-        let found = summarize(plan, query, &mut candidates).await?;
+        let found = summarize(fanout, plan, query, TraceHorizon::UNLIMITED, &mut candidates).await?;
         // Unread traces rank no higher than the last one that was read.
         let confirmed = found.iter().filter(|summary| summary.rank > lowest_rank).count();
         if is_exhausted || confirmed >= query.limit {
@@ -50,18 +52,20 @@ pub(super) async fn evaluate_candidates(
 
 /// Returns the summaries of the best matches among `candidates`, up to the query's limit.
 pub(super) async fn summarize(
+    fanout: &FanoutContext,
     plan: &QueryPlan,
     query: &SummariesQuery,
+    horizon: TraceHorizon,
     candidates: &mut CandidateReader,
 ) -> Result<Vec<TraceSummary>, QueryError> {
     let program = Arc::new(CompiledTraceQuery::with_summaries(&plan.filter, query)?);
     let mut found: Vec<TraceSummary> = Vec::new();
     while let Some(batch) = candidates.next_batch().await? {
         let program = program.clone();
-        let range = plan.range;
+        let range = SearchRange::for_plan(plan, &fanout.output.context);
         let summarize = move || {
             let traces = batch.traces().iter();
-            let summaries = traces.filter_map(|found| program.summarize_trace(&found.trace, range));
+            let summaries = traces.filter_map(|found| program.summarize_trace(&horizon.apply(&found.trace), range));
             summaries.collect::<Vec<TraceSummary>>()
         };
         found.extend(run_blocking(summarize).await?);
@@ -75,9 +79,10 @@ pub(super) async fn summarize(
 pub(super) async fn send_groups(
     fanout: &FanoutContext,
     plan: &QueryPlan,
+    horizon: TraceHorizon,
     mut candidates: CandidateReader,
 ) -> Result<(), QueryError> {
-    let (empty_groups, add_trace) = compile_grouping(plan, fanout.output.context.clone())?;
+    let (empty_groups, add_trace) = compile_grouping(plan, horizon, fanout.output.context.clone())?;
     while let Some(batch) = candidates.next_batch().await? {
         let add_trace = add_trace.clone();
         let mut groups = empty_groups.clone();
@@ -98,13 +103,17 @@ pub(super) async fn send_groups(
 }
 
 /// Returns the plan's empty groups, and the function that fills them.
-fn compile_grouping(plan: &QueryPlan, context: QueryContext) -> Result<(AggregateGroups, TraceGrouper), QueryError> {
+fn compile_grouping(
+    plan: &QueryPlan,
+    horizon: TraceHorizon,
+    context: QueryContext,
+) -> Result<(AggregateGroups, TraceGrouper), QueryError> {
     let range = plan.range;
     match &plan.shape {
         QueryShape::SpanGroups(query) => {
             let grouping = CompiledSpanGroupsQuery::new(&plan.filter, query, context.sampling_rules())?;
             let add_trace: TraceGrouper = Arc::new(move |trace: &Trace, groups: &mut AggregateGroups| {
-                grouping.add_trace(trace, range, groups, &context);
+                grouping.add_trace(&horizon.apply(trace), range, groups, &context);
                 Ok(())
             });
             Ok((query.empty_groups(), add_trace))

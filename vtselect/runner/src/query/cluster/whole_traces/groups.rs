@@ -30,7 +30,7 @@ pub(super) async fn evaluate(
         let (crossing, retries) = calls::find_crossing(fanout, &split, &scopes).await?;
         (crossing, scopes, retries)
     } else {
-        let scopes = split.candidate_scopes(&plan.candidate_filter());
+        let scopes = split.candidate_scopes(&plan.candidate_filter(), plan.range.into());
         let crossing = CrossingTraces::find(fanout, &split, &scopes).await?;
         (crossing, scopes, LateRetries::default())
     };
@@ -56,7 +56,7 @@ pub(super) async fn evaluate(
     fanout.output.send(Ok(result), None).await?;
 
     let traces = CandidateReader::for_traces(fanout, plan.tenant, &crossing.traces, reads.extent());
-    fetched::send_groups(fanout, plan, traces).await?;
+    fetched::send_groups(fanout, plan, split.horizon, traces).await?;
     Ok(())
 }
 

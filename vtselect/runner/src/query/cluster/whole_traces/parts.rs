@@ -6,9 +6,10 @@ use crate::query::cluster::response_buffer::ResultReservation;
 use crate::query::cluster::search::merge_chunks;
 use common_cluster::{Extent, NodeId, Slot, SlotSet};
 use common_model::ids::{Epoch, TenantId};
-use common_model::time::TimeRange;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::parts::{PartInventory, PartQuery, TimeRanges};
+use common_plan::query::traces::{SearchRange, TraceHorizon};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
 use futures::future::try_join_all;
 use std::collections::BTreeMap;
@@ -58,13 +59,8 @@ impl SplitPart {
         Ok(merged)
     }
 
-    async fn with_inventory(
-        mut self,
-        fanout: &FanoutContext,
-        range: TimeRange,
-        all_days: bool,
-    ) -> Result<Self, QueryError> {
-        let query = PartQuery::Inventory { all_days };
+    async fn with_inventory(mut self, fanout: &FanoutContext, range: TimeRange) -> Result<Self, QueryError> {
+        let query = PartQuery::Inventory { all_days: true };
         let (result, _memory) = self.query(fanout, range, SpanFilter::All, query).await?;
         let QueryResult::Inventory(inventory) = result else {
             return Err(QueryError::Storage("a storage node returned no inventory".into()));
@@ -94,10 +90,11 @@ pub(super) struct SplitParts {
     /// The lowest limit of any part, or [`Duration::MAX`].
     pub max_trace_duration: Duration,
     pub range: TimeRange,
+    pub horizon: TraceHorizon,
 }
 
 impl SplitParts {
-    /// Reads the inventory of each part around `range`.
+    /// Reads the inventory of each part.
     pub(super) async fn load(
         fanout: &FanoutContext,
         reads: &NodeReads,
@@ -130,7 +127,7 @@ impl SplitParts {
                     tenant: plan.tenant,
                     inventory: PartInventory::default(),
                 };
-                loading.push(part.with_inventory(fanout, range, is_graph));
+                loading.push(part.with_inventory(fanout, range));
             }
         }
         let parts = try_join_all(loading).await?;
@@ -140,21 +137,34 @@ impl SplitParts {
             parts,
             max_trace_duration,
             range,
+            horizon: TraceHorizon::new(plan.range, max_trace_duration),
         })
     }
 
     /// Returns a scope for each part. Together they include every crossing trace with a span that matches `filter` in
-    /// the time range.
-    pub(super) fn candidate_scopes(&self, filter: &SpanFilter) -> Vec<ListingScope> {
+    /// `range`.
+    pub(super) fn candidate_scopes(&self, filter: &SpanFilter, range: SearchRange) -> Vec<ListingScope> {
+        let starts = TimeRanges::from(range.starts(u64::MAX));
         let scope = |part: &SplitPart| {
-            let near_others = self.with_trace_margin(&self.times_of_others(part, SplitPart::starts));
+            let others = self.times_of_others(part, SplitPart::starts);
+            // Beyond the horizon, only traces without a root and spans that started earlier need the other parts.
+            let rootless = if others.overlaps(self.since_horizon()) {
+                TimeRanges::default()
+            } else {
+                range.times.into()
+            };
+            let needed = if others.is_empty() { &others } else { &starts };
             ListingScope {
-                matching: near_others.intersection(&self.range.into()),
-                filter: filter.clone(),
-                rootless: TimeRanges::default(),
+                matching: needed.without(&rootless),
+                filter: filter.clone().and(range.to_filter()),
+                rootless: needed.intersection(&rootless),
             }
         };
         self.parts.iter().map(scope).collect()
+    }
+
+    fn since_horizon(&self) -> TimeRange {
+        TimeRange::new(self.horizon.time, UnixNanos::MAX)
     }
 
     /// Returns the times at which traces with a span at `starts` can have other spans.

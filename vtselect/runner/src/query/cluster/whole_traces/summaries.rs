@@ -10,9 +10,10 @@ use super::{Interruption, fetched};
 use crate::query::cluster::extent_reader::FanoutContext;
 use common_cluster::Slot;
 use common_model::ids::TraceId;
-use common_model::time::UnixNanos;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
-use common_plan::query::traces::{SummariesQuery, TraceSummary};
+use common_plan::query::parts::TimeRanges;
+use common_plan::query::traces::{SearchRange, SummariesQuery, TraceHorizon, TraceSummary};
 use common_plan::query::{Column, Predicate, QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter, TraceOrder};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -48,10 +49,10 @@ pub(super) async fn evaluate(
         let cutoff = found.get(limit - 1).map(sort_key);
         let min_rank = cutoff.map_or(0, |(Reverse(rank), _)| rank);
 
-        let crossing = find_crossing(fanout, plan, query.order, min_rank, reads, &found).await?;
+        let (crossing, horizon) = find_crossing(fanout, plan, query, min_rank, reads, &found).await?;
         let mut traces = CandidateReader::for_traces(fanout, plan.tenant, &crossing, reads.extent());
         found.retain(|summary| !crossing.contains(&summary.trace_id));
-        found.extend(fetched::summarize(plan, query, &mut traces).await?);
+        found.extend(fetched::summarize(fanout, plan, query, horizon, &mut traces).await?);
         found.retain(|summary| cutoff.is_none_or(|cutoff| sort_key(summary) <= cutoff));
         if cutoff.is_none() || found.len() >= query.limit {
             found.sort_by_key(sort_key);
@@ -72,19 +73,20 @@ fn sort_key(summary: &TraceSummary) -> (Reverse<u64>, TraceId) {
     (Reverse(summary.rank), summary.trace_id)
 }
 
-/// Returns the traces that must be fetched because they cross and could reach `min_rank`.
+/// Returns the traces that must be fetched because they cross and could reach `min_rank`, and the nodes' horizon.
 async fn find_crossing(
     fanout: &FanoutContext,
     plan: &QueryPlan,
-    order: TraceOrder,
+    query: &SummariesQuery,
     min_rank: u64,
     reads: &NodeReads,
     found: &[TraceSummary],
-) -> Result<BTreeSet<TraceId>, Interruption> {
-    let mut range = plan.range;
+) -> Result<(BTreeSet<TraceId>, TraceHorizon), Interruption> {
+    let mut range = SearchRange::for_plan(plan, &fanout.output.context);
     let mut filter = plan.candidate_filter().into_owned();
-    match order {
-        TraceOrder::Newest => range.start = range.start.max(UnixNanos(min_rank)),
+    match query.order {
+        TraceOrder::Newest if min_rank < plan.range.start.0 => {}
+        TraceOrder::Newest => range = TimeRange::new(UnixNanos(min_rank), plan.range.end).into(),
         TraceOrder::Slowest => {
             let long_enough = Predicate::Int {
                 min: min_rank.into(),
@@ -93,13 +95,19 @@ async fn find_crossing(
             filter = filter.and(SpanFilter::Test(Column::Field(SpanField::Duration), long_enough));
         }
     }
-    let split = SplitParts::load(fanout, reads, plan, range).await?;
-    let scopes = split.candidate_scopes(&filter);
+    let split = SplitParts::load(fanout, reads, plan, range.times).await?;
+    let mut scopes = split.candidate_scopes(&filter, range);
+    if query.stages.is_empty() && !plan.filter.needs_trace() {
+        // A missing root cannot prevent a match, so it is enough to complete the matches.
+        for scope in &mut scopes {
+            scope.rootless = TimeRanges::default();
+        }
+    }
     let mut crossing = CrossingTraces::find(fanout, &split, &scopes).await?.traces;
     if split.max_trace_duration != Duration::MAX {
         crossing.extend(visibly_incomplete(found, reads, split.max_trace_duration));
     }
-    Ok(crossing)
+    Ok((crossing, split.horizon))
 }
 
 /// Returns the matches in split slots that may continue beyond the maximum trace duration. A node that has a whole slot

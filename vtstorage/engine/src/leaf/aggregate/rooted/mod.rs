@@ -17,6 +17,7 @@ use super::update::update;
 use crate::leaf::filter::ColumnReuse;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::rows::ScanSource;
+use crate::leaf::summaries::TraceWindow;
 use crate::leaf::{scan, weights};
 use common_model::ids::TraceId;
 use common_model::value::AttrValue;
@@ -30,7 +31,6 @@ use parking_lot::Mutex;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::StoredBlock;
 use vtstorage_format::rows::{RowSet, RowSource};
 
 /// A compiled aggregation whose only trace-level fields are those of the root span.
@@ -134,8 +134,8 @@ impl RootedAggregation {
     }
 }
 
-/// Groups the spans of `traces` that are in `counted_sources`. `traces` may contain duplicates. Roots are searched for
-/// in the heads and in `root_blocks`.
+/// Groups the spans of `traces` that are in `counted_sources`. `traces` may contain duplicates. Most of their roots
+/// are in `window`.
 ///
 /// Returns the traces that still need a full evaluation because several of their spans have no parent, and the groups
 /// of all other traces with the number of bytes reserved for them.
@@ -144,10 +144,10 @@ pub(in crate::leaf) fn group_spans(
     aggregation: &Arc<RootedAggregation>,
     traces: &[TraceId],
     counted_sources: Vec<ScanSource>,
-    root_blocks: Vec<Arc<StoredBlock>>,
+    window: TraceWindow,
 ) -> Result<(Vec<TraceId>, (AggregateGroups, usize)), StorageError> {
     let mut total = aggregation.new_accumulator();
-    let roots = TraceRoots::find(query, traces, root_blocks)?;
+    let roots = TraceRoots::find(query, traces, window)?;
     let idle: Arc<Mutex<Vec<GroupAccumulator>>> = Arc::default();
     let aggregation = aggregation.clone();
     let shared_roots = roots.clone();

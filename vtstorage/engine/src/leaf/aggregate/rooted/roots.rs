@@ -3,24 +3,26 @@
 
 use crate::leaf::aggregate::coded::CodedColumn;
 use crate::leaf::aggregate::matched_rows::MatchedRows;
-use crate::leaf::filter::RowFilter;
+use crate::leaf::filter::{FieldBound, RowFilter};
 use crate::leaf::query::LeafQuery;
+use crate::leaf::rows::ScanSource;
 use crate::leaf::scan;
+use crate::leaf::summaries::{TraceWindow, distant};
 use common_model::ids::{TenantId, TraceId};
 use common_model::invariant::DebugUnwrap;
+use common_model::time::TimeRange;
 use common_model::value::AttrValue;
 use common_plan::contract::QueryContext;
 use common_plan::query::eval::ColumnValue;
 use common_plan::query::{Column, ColumnAccess, GroupKeyValue, SpanField, SpanFilter, TraceField};
 use common_plan::schedule::maybe_yield;
-use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
+use hashbrown::{HashMap, HashSet};
 use parking_lot::RwLock;
-use std::ops::{ControlFlow, Range};
+use std::ops::{ControlFlow, Range, RangeInclusive};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::StoredBlock;
 use vtstorage_format::rows::{LoadedColumns, RowSet, RowSource};
 
 /// The root index of a trace that has no root.
@@ -73,11 +75,11 @@ impl Drop for TraceRoots {
 }
 
 impl TraceRoots {
-    /// Finds the roots of `traces` in the heads and in `blocks`. `traces` may contain duplicates.
+    /// Finds the roots of `traces`, most of which are in `window`. `traces` may contain duplicates.
     pub(super) fn find(
         query: &Arc<LeafQuery>,
         traces: &[TraceId],
-        blocks: Vec<Arc<StoredBlock>>,
+        window: TraceWindow,
     ) -> Result<Arc<Self>, StorageError> {
         let mut roots = Self {
             root_indexes: HashMap::new(),
@@ -94,15 +96,54 @@ impl TraceRoots {
                 .extend(chunk.iter().map(|trace| (*trace, NO_ROOT.into())));
         }
         let roots = Arc::new(roots);
+        let horizon = distant::horizon(query).time.0;
+        let nearby = distant::blocks_since_horizon(query, window, traces)?.into_iter();
+        let sources = scan::heads_and_blocks(query, nearby.map(|found| found.block).collect());
+        roots.scan(query, sources, horizon..=window.starts().end.0, None)?;
+
+        // A later span without a parent matters only if the trace has no earlier one.
+        if let Some(later) = TimeRange::ALL.after(window.starts().end) {
+            let rootless = roots.traces_with_root_index(NO_ROOT);
+            let blocks = distant::blocks_after(query, window, &rootless)?.into_iter();
+            let sources = scan::heads_and_blocks(query, blocks.map(|found| found.block).collect());
+            roots.scan(query, sources, later.start.0..=u64::MAX, Some(rootless))?;
+        }
+        if horizon > 0 && distant::has_earlier_spans(query) {
+            let mut traces = roots.traces_with_root_index(NO_ROOT);
+            traces.extend(distant::bridging_traces(query)?);
+            let blocks = distant::blocks_before_horizon(query, &traces)?.into_iter();
+            let sources = scan::heads_and_blocks(query, blocks.map(|found| found.block).collect());
+            roots.scan(query, sources, 0..=horizon - 1, Some(traces))?;
+        }
+        Ok(roots)
+    }
+
+    /// Records the roots in `sources` that start at these times, for all traces or `only` some.
+    fn scan(
+        self: &Arc<Self>,
+        query: &Arc<LeafQuery>,
+        mut sources: Vec<ScanSource>,
+        starts: RangeInclusive<u64>,
+        only: Option<Vec<TraceId>>,
+    ) -> Result<(), StorageError> {
+        let (min, max) = starts.into_inner();
+        sources
+            .retain(|source| !matches!(source, ScanSource::Head(head) if head.max_start < min || head.min_start > max));
+        if sources.is_empty() {
+            return Ok(());
+        }
+        let only: Option<HashSet<TraceId>> = only.map(HashSet::from_iter);
+        let field = SpanField::Start;
         let without_parent = RowFilter::compile(&SpanFilter::without_parent())?;
-        let shared = roots.clone();
-        scan::for_each(query, scan::heads_and_blocks(query, blocks), move |query, reader| {
-            if let Some(rows) = without_parent.select(reader.source(), query.tenant(), &[])? {
-                shared.add_source(reader.source(), query.tenant(), &rows)?;
+        let roots = self.clone();
+        scan::for_each(query, sources, move |query, reader| {
+            if let Some(rows) =
+                without_parent.select(reader.source(), query.tenant(), &[FieldBound { field, min, max }])?
+            {
+                roots.add_source(reader.source(), query.tenant(), &rows, only.as_ref())?;
             }
             Ok(ControlFlow::Continue(()))
-        })?;
-        Ok(roots)
+        })
     }
 
     fn reserve(&self, bytes: usize) -> Result<(), StorageError> {
@@ -116,10 +157,13 @@ impl TraceRoots {
         source: &mut dyn RowSource,
         tenant: TenantId,
         without_parent: &RowSet,
+        only: Option<&HashSet<TraceId>>,
     ) -> Result<(), StorageError> {
         let mut root_rows = Vec::new();
         for (trace, rows) in source.trace_runs(tenant, without_parent)? {
-            if let Some(trace_root) = self.root_indexes.get(&trace) {
+            if let Some(trace_root) = self.root_indexes.get(&trace)
+                && only.is_none_or(|only| only.contains(&trace))
+            {
                 root_rows.extend(
                     rows.filter(|row| without_parent.contains(*row))
                         .map(|row| (row, trace_root)),
@@ -159,9 +203,13 @@ impl TraceRoots {
 
     /// Returns the traces in which several spans have no parent.
     pub(super) fn ambiguous_traces(&self) -> Vec<TraceId> {
+        self.traces_with_root_index(AMBIGUOUS_ROOT)
+    }
+
+    fn traces_with_root_index(&self, index: u32) -> Vec<TraceId> {
         let root_indexes = self.root_indexes.iter();
-        let ambiguous = root_indexes.filter(|(_, root_index)| root_index.load(Ordering::Relaxed) == AMBIGUOUS_ROOT);
-        ambiguous.map(|(trace, _)| *trace).collect()
+        let found = root_indexes.filter(|(_, root_index)| root_index.load(Ordering::Relaxed) == index);
+        found.map(|(trace, _)| *trace).collect()
     }
 
     /// Returns the roots of the traces that `rows` belong to.

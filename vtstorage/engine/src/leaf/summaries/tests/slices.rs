@@ -3,13 +3,13 @@
 
 use super::roots::{self, canonical_string, expected, grouped, root_is};
 use crate::leaf::execute;
+use crate::leaf::query::{LeafQuery, TraceIndex};
 use crate::leaf::summaries::PreparedSpanGroups;
 use crate::leaf::summaries::slices::SourceSlice;
-use crate::leaf::summaries::window::SMALL_STORE_BLOCKS;
 use crate::leaf::testing::{NOON, TENANT, batch, blocks, filter};
 use crate::leaf::tests::{POOL, layouts, plan, query, ranges, view};
 use crate::store::{PartitionCatalog, StoreView};
-use common_model::ids::{SpanId, TraceId};
+use common_model::ids::{SpanId, TenantId, TraceId};
 use common_model::span::Span;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{QueryContext, QueryError};
@@ -24,25 +24,32 @@ use futures::StreamExt as _;
 use futures::executor::block_on;
 use proptest::collection::vec;
 use proptest::prelude::*;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
+use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{MemoryChunks, StoredBlock};
 
-const HOUR: u64 = 3_600_000_000_000;
+pub(super) const HOUR: u64 = 3_600_000_000_000;
 
 /// Longer than any trace of [`hourly_traces`].
 const MAX_TRACE_DURATION: Duration = Duration::from_secs(8 * 3_600);
 
 /// Runs a span groups plan with one slice per block.
-fn groups_block_by_block(plan: &QueryPlan, view: &StoreView) -> QueryResult {
+pub(super) fn groups_block_by_block(
+    plan: &QueryPlan,
+    view: &StoreView,
+    max_trace_duration: Option<Duration>,
+) -> QueryResult {
     let QueryShape::SpanGroups(shape) = &plan.shape else {
         panic!("{plan:?}")
     };
     let prepared = PreparedSpanGroups::new(plan, shape, None).unwrap();
     let context = QueryContext::unlimited();
-    let query = Arc::new(query(plan, view, context.clone()).unwrap());
+    let mut query = query(plan, view, context.clone()).unwrap();
+    query.max_trace_duration = max_trace_duration;
+    let query = Arc::new(query);
     let (sender, receiver) = mpsc::channel();
     POOL.spawn(TENANT, &context, move || {
         let slices = SourceSlice::split_sources(&query, 0).unwrap();
@@ -66,12 +73,12 @@ proptest! {
         range in ranges(),
     ) {
         let plan = plan(grouped(stages, by), filter, range);
-        let found = groups_block_by_block(&plan, &view(&spans, spread));
+        let found = groups_block_by_block(&plan, &view(&spans, spread), None);
         prop_assert_eq!(canonical_string(found), expected(&plan, &spans), "{:?}", plan);
     }
 }
 
-fn span(trace: u64, id: u8, name: &str, start: u64) -> Span {
+pub(super) fn span(trace: u64, id: u8, name: &str, start: u64) -> Span {
     Span {
         trace_id: TraceId(u128::from(trace + 1).to_be_bytes()),
         span_id: SpanId([id; 8]),
@@ -85,7 +92,7 @@ fn span(trace: u64, id: u8, name: &str, start: u64) -> Span {
 
 /// Returns traces that start in each of 60 hours. Each is a chain of three spans in three different hours. The first
 /// trace of each hour lasts seven hours and ends in a span named `slow`. The others last two hours.
-fn hourly_traces(per_hour: u64) -> Vec<Span> {
+pub(super) fn hourly_traces(per_hour: u64) -> Vec<Span> {
     let trace = |number: u64| {
         let start = NOON + number / per_hour * HOUR + number % per_hour;
         let root = if number.is_multiple_of(3) { "checkout" } else { "browse" };
@@ -104,7 +111,7 @@ fn hourly_traces(per_hour: u64) -> Vec<Span> {
 }
 
 /// Returns a view with one block per hour. Opening a block outside `readable` fails the query.
-fn hourly_view(spans: &[Span], readable: RangeInclusive<u64>) -> StoreView {
+pub(super) fn hourly_view(spans: &[Span], readable: RangeInclusive<u64>) -> StoreView {
     let mut hours: BTreeMap<u64, Vec<Span>> = BTreeMap::new();
     for span in spans {
         hours
@@ -127,18 +134,57 @@ fn hourly_view(spans: &[Span], readable: RangeInclusive<u64>) -> StoreView {
             }
         }
     }
-    assert!(stored.len() > SMALL_STORE_BLOCKS);
     StoreView::from_parts(Vec::new(), stored, PartitionCatalog::new(1_000).into())
 }
 
-fn run(
+/// Finds the blocks of traces by the start times of their spans, without opening any.
+struct StartTimeIndex(HashMap<u64, Vec<UnixNanos>>);
+
+impl TraceIndex for StartTimeIndex {
+    fn blocks_of_traces(
+        &self,
+        view: &StoreView,
+        _: TenantId,
+        hashes: &[u64],
+    ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
+        let blocks_of_trace = |hash| {
+            let starts = &self.0[hash];
+            let has_trace =
+                |block: &&Arc<StoredBlock>| starts.iter().any(|start| block.summary.starts().contains(*start));
+            view.blocks().filter(has_trace).cloned().collect()
+        };
+        Ok(hashes.iter().map(blocks_of_trace).collect())
+    }
+
+    fn lookups_per_block_scan(&self) -> usize {
+        1
+    }
+}
+
+pub(super) fn indexed_query(plan: &QueryPlan, spans: &[Span], view: &StoreView, context: &QueryContext) -> LeafQuery {
+    let mut starts: HashMap<u64, Vec<UnixNanos>> = HashMap::new();
+    for span in spans {
+        starts.entry(span.trace_id.hash()).or_default().push(span.start);
+    }
+    let mut query = query(plan, view, context.clone()).unwrap();
+    query.index = Arc::new(StartTimeIndex(starts));
+    query
+}
+
+pub(super) fn run(
     plan: &QueryPlan,
+    spans: &[Span],
     view: &StoreView,
     context: &QueryContext,
     max_trace_duration: Option<Duration>,
 ) -> Result<QueryResult, QueryError> {
-    let mut query = query(plan, view, context.clone())?;
+    let mut query = indexed_query(plan, spans, view, context);
     query.max_trace_duration = max_trace_duration;
+    run_query(query)
+}
+
+pub(super) fn run_query(query: LeafQuery) -> Result<QueryResult, QueryError> {
+    let plan = &query.plan.clone();
     let mut result = QueryResult::empty_for(plan);
     for part in block_on(execute::start_local(query)?.collect::<Vec<_>>()) {
         result.merge(part?);
@@ -147,15 +193,15 @@ fn run(
     Ok(result)
 }
 
-fn hours(first: u64, last: u64) -> TimeRange {
+pub(super) fn hours(first: u64, last: u64) -> TimeRange {
     TimeRange::new(UnixNanos(NOON + first * HOUR), UnixNanos(NOON + last * HOUR + HOUR / 2))
 }
 
-fn named(name: &str) -> SpanFilter {
+pub(super) fn named(name: &str) -> SpanFilter {
     SpanFilter::text_equals(Column::Field(SpanField::Name), name)
 }
 
-fn descendants(ancestor: &str, descendant: &str) -> Vec<SpanSetStage> {
+pub(super) fn descendants(ancestor: &str, descendant: &str) -> Vec<SpanSetStage> {
     vec![SpanSetStage::Select(SpanSelector::Related {
         relation: SpanRelation::Descendant,
         mode: RelationMode::Related,
@@ -166,19 +212,19 @@ fn descendants(ancestor: &str, descendant: &str) -> Vec<SpanSetStage> {
     })]
 }
 
-fn longer_than(hours: u64) -> SpanFilter {
+pub(super) fn longer_than(hours: u64) -> SpanFilter {
     let limit = SpanExpr::Value((hours * HOUR).cast_signed().into());
     SpanFilter::compare(SpanExpr::Trace(TraceField::Duration), CompareOp::Greater, limit)
 }
 
-fn search(stages: Vec<SpanSetStage>, order: TraceOrder) -> QueryShape {
+pub(super) fn search(stages: Vec<SpanSetStage>, order: TraceOrder) -> QueryShape {
     QueryShape::Summaries(SummariesQuery {
         stages,
         ..SummariesQuery::new(20, order, 3, Vec::new())
     })
 }
 
-fn count(stages: Vec<SpanSetStage>, by: Vec<SpanGroupKey>) -> QueryShape {
+pub(super) fn count(stages: Vec<SpanSetStage>, by: Vec<SpanGroupKey>) -> QueryShape {
     QueryShape::SpanGroups(SpanGroupsQuery {
         stages,
         by,
@@ -225,7 +271,7 @@ fn memory_does_not_grow_with_the_range() {
     let view = hourly_view(&spans, 0..=u64::MAX);
     for plan in plans(TimeRange::ALL) {
         let context = QueryContext::new(Duration::from_secs(600), 640 << 10);
-        let found = run(&plan, &view, &context, Some(MAX_TRACE_DURATION)).unwrap();
+        let found = run(&plan, &spans, &view, &context, Some(MAX_TRACE_DURATION)).unwrap();
         assert_eq!(canonical_string(found), expected(&plan, &spans), "{plan:?}");
         assert_eq!(context.memory_used(), 0, "{plan:?}");
     }
@@ -239,11 +285,19 @@ fn blocks_outside_the_window_are_not_opened() {
         let view = hourly_view(&spans, 26..=46);
         // Hour 36 begins at midnight.
         for plan in plans(hours(35, 37)) {
-            let found = run(&plan, &view, &QueryContext::unlimited(), Some(MAX_TRACE_DURATION)).unwrap();
+            let found = run(
+                &plan,
+                &spans,
+                &view,
+                &QueryContext::unlimited(),
+                Some(MAX_TRACE_DURATION),
+            )
+            .unwrap();
             assert_eq!(canonical_string(found), expected(&plan, &spans), "{plan:?}");
         }
         let plan = plan(search(Vec::new(), TraceOrder::Newest), longer_than(6), hours(35, 37));
-        assert!(run(&plan, &view, &QueryContext::unlimited(), None).is_err());
+        // Without a window and a selective index, the unreadable blocks are opened.
+        assert!(run_query(query(&plan, &view, QueryContext::unlimited()).unwrap()).is_err());
     }
 }
 
@@ -254,7 +308,14 @@ fn a_found_trace_is_summarized_with_a_parent_outside_the_window() {
     spans.push(span(1_000, 2, "refund", NOON + 50 * HOUR));
     let plan = plan(search(Vec::new(), TraceOrder::Newest), named("refund"), hours(50, 50));
     let view = hourly_view(&spans, 0..=u64::MAX);
-    let found = run(&plan, &view, &QueryContext::unlimited(), Some(MAX_TRACE_DURATION)).unwrap();
+    let found = run(
+        &plan,
+        &spans,
+        &view,
+        &QueryContext::unlimited(),
+        Some(MAX_TRACE_DURATION),
+    )
+    .unwrap();
     assert!(
         matches!(&found, QueryResult::Summaries { found, .. } if found.len() == 1 && found[0].root.is_some()),
         "{found:?}"
@@ -275,7 +336,14 @@ fn split_traces_are_ruled_out_without_being_loaded() {
             range,
         ),
     ] {
-        let result = run(&plan, &view, &QueryContext::unlimited(), Some(MAX_TRACE_DURATION)).unwrap();
+        let result = run(
+            &plan,
+            &spans,
+            &view,
+            &QueryContext::unlimited(),
+            Some(MAX_TRACE_DURATION),
+        )
+        .unwrap();
         let QueryResult::Summaries { found, stats } = result else {
             panic!("{result:?}")
         };
@@ -295,7 +363,7 @@ fn a_query_that_exceeds_its_memory_releases_what_it_reserved() {
         TimeRange::ALL,
     );
     let context = QueryContext::new(Duration::from_secs(600), 1_000);
-    let result = run(&plan, &view, &context, Some(MAX_TRACE_DURATION));
+    let result = run(&plan, &spans, &view, &context, Some(MAX_TRACE_DURATION));
     assert!(matches!(result, Err(QueryError::OverBudget { .. })), "{result:?}");
     assert_eq!(context.memory_used(), 0);
 }
