@@ -10,6 +10,7 @@
 //! | How the traces of selected spans differ from others | `trace_comparison`, `trace_sample` |
 //! | Where the time of those traces is spent | `time_breakdown` |
 //! | Slow spans and how they differ from others; calls around a service | `span_comparison`, `neighborhood` |
+//! | The events that distinguish selected spans | `event_comparison` |
 //! | Limiting the analysis when there are thousands of fields | `frequent_fields` |
 //! | The last span, missing parents and clock offset of each service | `senders` |
 //! | Analysis of a single trace | [`trace`] |
@@ -33,6 +34,7 @@ mod correlations;
 mod details;
 mod detector;
 mod errors;
+mod event_comparison;
 mod example_traces;
 mod failures;
 mod finding;
@@ -79,6 +81,7 @@ mod weights;
 pub use anomalies::{AnomalyReport, DetectionDepth, detect_anomalies};
 pub use change_point::Proportion;
 pub use errors::{ErrorGroup, ErrorSummary, ErrorSummaryQuery, summarize_errors};
+pub use event_comparison::{compare_event_names, is_compared_event_field};
 pub use finding::{AnomalyFinding, AnomalySymptom, CallCountIncrease, CorrelatedValues, FieldValuePair, MissingCall};
 pub use neighborhood::service_graph_neighborhood;
 pub use operation::SpanOperation;

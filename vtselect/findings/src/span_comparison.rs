@@ -2,6 +2,7 @@
 
 use super::SpanOperation;
 use super::change_point::Proportion;
+use super::event_comparison::{compare_event_names, is_compared_event_field};
 use super::finding::may_be_cause;
 use super::frequent_fields::count_values;
 use super::reader::{
@@ -184,11 +185,18 @@ fn compare_selection(
         max_values: usize::MAX,
     };
     let query = DifferencesQuery::new(selection.clone());
-    let found = comparison.interpret(&count_values(reader, range, population.clone(), query)?);
+    let mut found = comparison.interpret(&count_values(reader, range, population.clone(), query)?);
+    let population_reader = AnalysisReader {
+        filter: reader.filter.clone().and(population.clone()),
+        ..*reader
+    };
+    compare_event_names(&population_reader, range, selection, &mut found)?;
     let weights = reader.mean_weights(range, &population, selection)?;
     let names = [Column::service(), Column::Field(SpanField::Name)];
     let fields = found.fields.into_iter();
-    let fields = fields.filter(|field| may_be_cause(&field.column) || names.contains(&field.column));
+    let fields = fields.filter(|field| {
+        may_be_cause(&field.column) || is_compared_event_field(&field.column) || names.contains(&field.column)
+    });
     let mut fields: Vec<_> = fields
         .filter_map(|field| significant_values(field, found.spans, weights))
         .collect();

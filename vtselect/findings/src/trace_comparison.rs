@@ -3,6 +3,7 @@
 //! traces that reach its service.
 
 use super::change_point::Proportion;
+use super::event_comparison::{EVENT_NAME, event_names};
 use super::finding::may_be_cause;
 use super::reader::{AnalysisReader, TraceSearchHit, id_filter};
 use super::trace_sample::{limit_total_spans, sample_similar_traces, sample_traces};
@@ -70,8 +71,8 @@ pub fn trace_differences(
     rest.sort_by_key(|found| found.example.trace.hash());
     limit_total_spans(&mut rest, MAX_SPANS_PER_SIDE);
     let mut values = significant_differences(
-        &count_traces_by_value(reader, &selected)?,
-        &count_traces_by_value(reader, &rest)?,
+        &count_traces_by_value(reader, &selected, values_and_events)?,
+        &count_traces_by_value(reader, &rest, values_and_events)?,
     );
     values.truncate(MAX_REPORTED_VALUES);
     Ok(TraceDifferences {
@@ -81,18 +82,19 @@ pub fn trace_differences(
     })
 }
 
-/// Compares the `selected` traces with each of several other samples. Returns the differences, largest first.
+/// Compares the `selected` traces with each of several other samples. Returns the differences, largest first. Findings
+/// name them as causes, so events are left out: they are as often an effect.
 pub(super) fn compare_traces<const N: usize>(
     reader: &AnalysisReader<'_>,
     mut selected: Vec<TraceSearchHit>,
     others: [Vec<TraceSearchHit>; N],
 ) -> Result<[Vec<TraceValueDifference>; N], QueryError> {
     limit_total_spans(&mut selected, MAX_SPANS_PER_SIDE);
-    let selected = count_traces_by_value(reader, &selected)?;
+    let selected = count_traces_by_value(reader, &selected, span_values)?;
     let mut differences = [const { Vec::new() }; N];
     for (found, mut rest) in differences.iter_mut().zip(others) {
         limit_total_spans(&mut rest, MAX_SPANS_PER_SIDE);
-        *found = significant_differences(&selected, &count_traces_by_value(reader, &rest)?);
+        *found = significant_differences(&selected, &count_traces_by_value(reader, &rest, span_values)?);
     }
     Ok(differences)
 }
@@ -100,6 +102,7 @@ pub(super) fn compare_traces<const N: usize>(
 fn count_traces_by_value(
     reader: &AnalysisReader<'_>,
     traces: &[TraceSearchHit],
+    values_of: fn(&Span) -> Vec<(Column, AttrValue)>,
 ) -> Result<TraceCountsByValue, QueryError> {
     let ids = id_filter(SpanField::TraceId, traces.iter().map(|found| found.example.trace));
     let mut spans = reader
@@ -116,17 +119,15 @@ fn count_traces_by_value(
                 .get(&span.trace_id)
                 .is_some_and(|operation| operation.matches(span))
         };
-        let selected_values: Vec<(Column, AttrValue)> = trace
-            .iter()
-            .find(is_selected)
-            .into_iter()
-            .flat_map(span_values)
-            .collect();
+        let selected_values: Vec<(Column, AttrValue)> =
+            trace.iter().find(is_selected).into_iter().flat_map(values_of).collect();
         let mut seen = HashSet::new();
         for span in trace.iter().filter(|span| !is_selected(span)) {
             maybe_yield()?;
             let service: Arc<str> = span.service_name().into();
-            let values = span_values(span).filter(|value| !selected_values.contains(value));
+            let values = values_of(span)
+                .into_iter()
+                .filter(|value| !selected_values.contains(value));
             let values = values.map(|(column, value)| (Some((column, value.to_text())), value));
             for (field_value, value) in values.chain([(None, AttrValue::Empty)]) {
                 if seen.insert((service.clone(), field_value.clone())) {
@@ -138,7 +139,14 @@ fn count_traces_by_value(
     Ok(counts)
 }
 
-fn span_values(span: &Span) -> impl Iterator<Item = (Column, AttrValue)> {
+fn values_and_events(span: &Span) -> Vec<(Column, AttrValue)> {
+    let events = event_names(span).into_iter();
+    let mut values = span_values(span);
+    values.extend(events.map(|name| (EVENT_NAME, AttrValue::Str(name.into()))));
+    values
+}
+
+fn span_values(span: &Span) -> Vec<(Column, AttrValue)> {
     let to_pair = |column: fn(Arc<str>) -> Column| {
         move |attribute: &Attribute| (column(attribute.key.clone()), attribute.value.clone())
     };
@@ -152,6 +160,7 @@ fn span_values(span: &Span) -> impl Iterator<Item = (Column, AttrValue)> {
     strings
         .map(|(field, text)| (Column::Field(field), AttrValue::Str(text.clone())))
         .chain(attributes.filter(|(column, _)| may_be_cause(column)))
+        .collect()
 }
 
 fn significant_differences(selected: &TraceCountsByValue, rest: &TraceCountsByValue) -> Vec<TraceValueDifference> {

@@ -2,6 +2,7 @@
 
 mod call_graph;
 mod downsampled;
+mod events;
 mod fan_out;
 mod incidents;
 mod instrumented;

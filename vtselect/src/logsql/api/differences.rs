@@ -16,6 +16,7 @@ use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::findings::with_reader;
 use super::slow;
 use crate::logsql::run::LogsqlEngine;
+use vtselect_findings::{compare_event_names, is_compared_event_field};
 use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::ExecError;
 use vtselect_logsql::fields::column_name;
@@ -101,6 +102,7 @@ pub(super) struct SpanSelection {
         SpanSelectionParams,
         ("limit" = Option<u64>, Query, description = "Maximum number of values per field. Default: 10."),
         ("few" = Option<bool>, Query, description = "In a small selection, includes values of fewer than five spans."),
+        ("events" = Option<bool>, Query, description = "Also compares events. In their names, `<N>` is any number."),
     ),
     responses(
         (status = 200, description = "The overrepresented values.", body = DifferencesResponse),
@@ -121,6 +123,7 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
         limit => usize::try_from(limit).unwrap_or(usize::MAX),
     };
     let few = request.args.is_enabled("few");
+    let with_events = request.args.is_enabled("events");
     api.execute_json(&request, None, move |engine, query, out| {
         let base_plan = engine.plan_for_shape(query, QueryShape::Columns)?;
         let comparison = SpanSetComparison {
@@ -136,11 +139,16 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
             ..comparison.plan()
         };
         let (result, _account) = engine.execute_plan(plan)?;
-        let found = match &result {
+        let mut found = match &result {
             QueryResult::Groups { groups, .. } => comparison.interpret(groups),
             _ => return Err(QueryError::unexpected().into()),
         };
+        found.fields.retain(|field| match field.column {
+            Column::Event { .. } | Column::Link { .. } => with_events && is_compared_event_field(&field.column),
+            _ => true,
+        });
         let weight = with_reader(engine, base_plan, |reader| {
+            compare_event_names(reader, comparison.range, &comparison.selection, &mut found)?;
             reader.mean_weight(comparison.range, comparison.selection)
         })?;
         let weight = (weight.round() as u64).max(1);
@@ -237,8 +245,8 @@ impl FieldDifferencesJson {
         limit: usize,
     ) -> Option<Self> {
         let FieldDifferences { column, count, values } = field;
-        // Exceptions show that spans failed, not what distinguishes them.
-        if count == Some(1) || matches!(column, Column::Event { .. } | Column::Link { .. }) {
+        // An event with a single value still distinguishes the spans that have it.
+        if count == Some(1) && !matches!(column, Column::Event { .. }) {
             return None;
         }
         let frequent = values
