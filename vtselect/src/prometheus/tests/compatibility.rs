@@ -4,6 +4,7 @@ use super::*;
 use crate::prometheus::response::render_success;
 use common_plan::contract::QueryCaveats;
 use common_plan::schedule::QueryThreadPool;
+use vtselect_runner::query::QueryRunner;
 
 #[tokio::test]
 async fn legacy_collector_names_return_the_same_values() {

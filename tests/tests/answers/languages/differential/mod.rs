@@ -2,6 +2,7 @@
 //! definitions, and have a caveat where these may surprise its reader.
 
 mod definitions;
+mod mistakes;
 mod queries;
 mod selection;
 mod store;
