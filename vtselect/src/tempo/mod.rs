@@ -7,6 +7,7 @@
 //! follow links. Features that are not supported yet return an error that says so.
 
 mod column_types;
+mod comparisons;
 mod encoding;
 mod error;
 mod handlers;

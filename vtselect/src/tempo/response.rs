@@ -6,6 +6,7 @@ use super::message::{
 };
 use common_model::span::{SpanKind, StatusCode};
 use common_model::value::{AttrValue, Attribute};
+use common_plan::contract::{CaveatReason, QueryCaveats};
 use common_plan::query::ScanStats;
 use common_plan::query::traces::{MatchedSpan, MatchedSpanSet, TraceSummary};
 use vtselect_go_formats::duration;
@@ -42,6 +43,21 @@ impl TempoQueryProgress {
             total_parts,
             partial,
         }
+    }
+
+    /// A search response has no field for messages, and a stream sends its headers first. So the metrics name the reasons.
+    pub(super) fn to_search_metrics(self, caveats: &QueryCaveats) -> SearchMetrics {
+        let mut metrics = SearchMetrics::from(self);
+        for caveat in caveats
+            .list()
+            .iter()
+            .filter(|caveat| caveat.reason != CaveatReason::Partial)
+        {
+            metrics
+                .additional_metrics
+                .insert(format!("caveat.{}", caveat.reason.name()), 1);
+        }
+        metrics
     }
 
     /// Returns the number of completed jobs and the total. Unreachable data counts as one job that never completes.

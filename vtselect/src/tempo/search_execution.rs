@@ -3,6 +3,7 @@
 
 use super::TempoApi;
 use super::column_types;
+use super::comparisons::check_comparisons;
 use super::error::TempoApiError;
 use super::links;
 use super::message::SearchResponse;
@@ -17,6 +18,7 @@ use common_plan::query::{CompareOp, QueryPlan, QueryResult, QueryShape, ScanStat
 use common_plan::schedule::maybe_yield;
 use std::collections::HashSet;
 use std::sync::Arc;
+use vtselect_runner::query::checks::ResultContents;
 use vtselect_traceql::plan::{TraceQlSearch, tags};
 
 const DEFAULT_LIMIT: usize = 20;
@@ -45,6 +47,7 @@ pub(super) struct RunningTempoSearch {
     /// Number of traces left until the limit is reached.
     remaining_traces: usize,
     seen_trace_ids: HashSet<TraceId>,
+    range: TimeRange,
     /// Time subranges that remain to be searched. The next one is last.
     subranges: Vec<TimeRange>,
     /// True if spans that started before the time range and last into it also match.
@@ -88,7 +91,10 @@ impl RunningTempoSearch {
         };
         let session = call.begin_session(api).await?;
         let mut search = match query {
-            Some(query) => TraceQlSearch::new(&links::resolve_links(&session, call.tenant, range, query).await?)?,
+            Some(query) => {
+                check_comparisons(&query, session.context().caveats());
+                TraceQlSearch::new(&links::resolve_links(&session, call.tenant, range, query).await?)?
+            }
             None => {
                 spans_per_set = 0;
                 tags::compile_tag_search(tags.unwrap_or_default())?
@@ -117,6 +123,7 @@ impl RunningTempoSearch {
             spans_per_set,
             remaining_traces,
             seen_trace_ids: HashSet::new(),
+            range,
             subranges,
             matches_overlap,
             progress,
@@ -137,7 +144,8 @@ impl RunningTempoSearch {
         };
         // Traces are sorted by the start of their matching span, so those that started earlier belong to the last part.
         let hints = PlanHints::for_search(self.matches_overlap && self.subranges.is_empty() && range.start.0 > 0);
-        let QueryResult::Summaries { mut found, stats } = self.session.run_plan_with_hints(plan, hints).await? else {
+        let QueryResult::Summaries { mut found, stats } = self.session.run_plan_with_hints(plan.clone(), hints).await?
+        else {
             return Err(TempoApiError::unexpected());
         };
         // A trace that also has older spans is found again. It has already been returned in full.
@@ -151,6 +159,11 @@ impl RunningTempoSearch {
         }
         if self.subranges.is_empty() && self.seen_trace_ids.is_empty() {
             self.session.context().caveats().check_empty_result()?;
+            let whole_plan = QueryPlan {
+                range: self.range,
+                ..plan
+            };
+            self.session.explain_result(&whole_plan, ResultContents::Empty).await;
         }
         // Only at the end, because a partial search without matches is an error.
         if self.subranges.is_empty() {
@@ -175,7 +188,7 @@ impl RunningTempoSearch {
         } else {
             convert()?
         };
-        let metrics = Some(self.progress.into());
+        let metrics = Some(self.progress.to_search_metrics(self.session.context().caveats()));
         Ok(Some(SearchResponse { traces, metrics }))
     }
 

@@ -1,6 +1,7 @@
 //! Reports the caveats of a request's queries in response headers. A single layer does so for all HTTP APIs, so that
 //! none can omit them.
 
+use super::misspelled_params::watch_params;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::middleware::Next;
@@ -48,7 +49,10 @@ pub fn request_caveats() -> QueryCaveats {
 /// Middleware that sets the headers. A gRPC client sees them as metadata.
 pub async fn add_caveat_headers(request: Request, next: Next) -> Response {
     let handle = async {
-        let mut response = next.run(request).await;
+        let (mut response, misspellings) = watch_params(next.run(request)).await;
+        if response.status().is_success() {
+            track_caveats(&misspellings);
+        }
         // An error has no result that the caveats could apply to.
         if !response.status().is_server_error() {
             response.headers_mut().extend(to_headers(&request_caveats()));

@@ -5,6 +5,7 @@ mod body;
 mod caveats;
 mod cost;
 pub mod json;
+mod misspelled_params;
 pub mod openapi;
 mod params;
 mod response;

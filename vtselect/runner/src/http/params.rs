@@ -1,5 +1,6 @@
 //! URL query string parameters, with their order and duplicates preserved.
 
+use super::misspelled_params::{record_read, record_sent};
 use std::borrow::Cow;
 
 /// Decoded `key=value` pairs (`application/x-www-form-urlencoded`: `+` is a space).
@@ -12,6 +13,7 @@ impl UrlParams {
         let pairs = url::form_urlencoded::parse(query.unwrap_or_default().as_bytes());
         Self(
             pairs
+                .inspect(|(key, _)| record_sent(key))
                 .map(|(key, value)| (Cow::into_owned(key), Cow::into_owned(value)))
                 .collect(),
         )
@@ -41,6 +43,7 @@ impl UrlParams {
 
     /// Returns all values of `key`, including empty ones.
     pub fn all<'a>(&'a self, key: &str) -> impl Iterator<Item = &'a str> {
+        record_read(key);
         self.0
             .iter()
             .filter(move |(k, _)| k == key)

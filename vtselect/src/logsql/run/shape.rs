@@ -2,6 +2,7 @@
 
 use common_plan::contract::PlanHints;
 use common_plan::query::{QueryPlan, QueryResult, QueryShape};
+use vtselect_runner::query::checks::ResultContents;
 
 use super::LogsqlEngine;
 use super::engine::PlanAnnotations;
@@ -24,7 +25,7 @@ impl LogsqlEngine {
         self.execute_plan(self.plan_for_shape(query, shape)?)
     }
 
-    /// Like [`Self::execute_shape`], with hints that do not apply to subqueries.
+    /// Like [`Self::execute_shape`], with hints that do not apply to subqueries. Explains an empty result.
     ///
     /// # Errors
     /// Same as [`Self::execute_shape`].
@@ -34,7 +35,13 @@ impl LogsqlEngine {
         shape: QueryShape,
         hints: PlanHints,
     ) -> Result<(QueryResult, MemoryReservation), ExecError> {
-        self.with_hints(hints).execute_plan(self.plan_for_shape(query, shape)?)
+        let plan = self.plan_for_shape(query, shape)?;
+        let (result, account) = self.with_hints(hints).execute_plan(plan.clone())?;
+        self.wait(
+            self.session()
+                .explain_result(&plan, ResultContents::from_result(&plan, &result)),
+        )?;
+        Ok((result, account))
     }
 
     /// Runs a plan. Returns the complete result and the reservation for its memory. Blocks.

@@ -7,6 +7,7 @@ use super::function_result::MetricsFunctionResult;
 use super::request::{MetricsQueryKind, TempoMetricsRequest};
 use super::series::{self, SeriesLabel, SeriesLabelValue, TraceQlSeries, keep_largest, magnitude};
 use crate::tempo::TempoApi;
+use crate::tempo::comparisons::check_comparisons;
 use crate::tempo::error::TempoApiError;
 use crate::tempo::links;
 use crate::tempo::message::any_value::Value;
@@ -68,6 +69,7 @@ pub(super) async fn begin_metrics_query(
         body: TraceQlBody::Metrics(request.metrics.clone()),
         hints: Vec::new(),
     };
+    check_comparisons(&query, session.context().caveats());
     let resolved = links::resolve_links(&session, call.tenant, request.intervals.range(), query).await?;
     let TraceQlBody::Metrics(metrics) = resolved.body else {
         return Err(TempoApiError::unexpected());

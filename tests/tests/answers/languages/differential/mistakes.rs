@@ -15,7 +15,7 @@ fn with_range(path: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_attribute_that_no_span_has_is_reported() {
+async fn a_part_without_effect_is_reported() {
     let store = QueriedStore::new(&generate(&mut Random::new(1), Workload::Tidy), 3).await;
     // A mistake has the part of its message that the body must contain.
     for ((path, param), query, mistake) in [
@@ -30,6 +30,10 @@ async fn an_attribute_that_no_span_has_is_reported() {
             Some("some have the resource attribute"),
         ),
         (METRICS, "{ } | rate() by (.heder)", Some("the grouping has no effect")),
+        (METRICS, "{ span.status = error } | rate()", Some("span:status")),
+        ((SEARCH.0, "query"), "{ }", Some("")),
+        ((SEARCH.0, "min_duration"), "1s", Some("")),
+        ((SEARCH.0, "mode"), "blocks", None),
         (METRICS, "{ } | rate() by (.header)", None),
         (ROWS, r#""span_attr:heder":red"#, Some("")),
         (ROWS, r#""span_attr:header":green"#, None),
