@@ -37,6 +37,12 @@ pub(crate) struct VerdictArguments {
     /// Judge the requests before this time. Default: now
     #[arg(long, value_name = "TIME", value_parser = check_time)]
     end: Option<String>,
+    /// Skip this time after the new version's first request. Default: 2m
+    #[arg(long, value_name = "DURATION")]
+    warmup: Option<String>,
+    /// Wait for unseen operations until this long after the new version's first request. Default: 15m
+    #[arg(long, value_name = "DURATION")]
+    max_wait: Option<String>,
     /// Tenant id such as 1:0, or tenant name. Default: the user's own tenant, or 0:0
     #[arg(long, value_name = "TENANT")]
     pub(crate) tenant: Option<TenantRef>,
@@ -91,6 +97,8 @@ impl VerdictArguments {
             ("attribute", self.attribute.as_deref()),
             ("start", self.start.as_deref()),
             ("end", self.end.as_deref()),
+            ("warmup", self.warmup.as_deref()),
+            ("max_wait", self.max_wait.as_deref()),
         ];
         let pairs: Vec<String> = parameters
             .into_iter()

@@ -102,6 +102,8 @@ fn the_route_selects_the_versions_and_gives_reasons() {
         "version=slow",
         "service=shop&version=",
         "service=shop&query=",
+        "service=shop&warmup=-1m",
+        "service=shop&max_wait=long",
         "service=shop&verison=equal",
     ] {
         assert_eq!(server.get(&path(parameters)).0, 400, "{parameters}");
@@ -122,6 +124,9 @@ fn the_exit_status_of_vtctl_tells_the_verdict() {
         ("verdict shop failing --json", 3, r#""verdict":"worse""#),
         ("verdict shop equal --start 5m", 4, "too little data\n"),
         ("verdict shop equal --logsql name:=other", 4, "too little data\n"),
+        ("verdict shop equal", 0, "280 requests of equal"),
+        ("verdict shop equal --warmup 0s", 0, "400 requests of equal"),
+        ("verdict shop equal --warmup 1h", 4, "warm-up of 3600 s"),
         ("verdict shop --start never", 2, ""),
         ("verdict shop --start 60", 2, ""),
         ("verdict", 2, ""),
@@ -130,5 +135,33 @@ fn the_exit_status_of_vtctl_tells_the_verdict() {
         let finished = vtctl(&arguments, &[]);
         assert_eq!(finished.status.code(), Some(status), "{line}: {finished:?}");
         assert!(finished.stdout.contains(output), "{line}: {finished:?}");
+    }
+}
+
+#[test]
+fn a_removed_operation_is_named_and_awaited_for_a_limited_time() {
+    let server = Server::new();
+    send_version(&server, "old", 40, |number, mut request| {
+        if number.is_multiple_of(20) {
+            request["name"] = json!("GET /legacy");
+        }
+        vec![request]
+    });
+    send_version(&server, "new", 20, |_, request| vec![request]);
+    let found = server.get_json("/select/logsql/verdict?service=shop");
+    assert_eq!(found["verdict"], "not_worse", "{found}");
+    assert_eq!(found["unseen_operations"], json!(["GET /legacy"]));
+
+    let addr = format!("--addr={}", server.http_addr());
+    for (filter, status, output) in [
+        ("*", 4, "GET /legacy"),
+        (r#"NOT derived:operation:in("GET /legacy")"#, 0, "not worse\n"),
+    ] {
+        let finished = vtctl(
+            &["verdict", "shop", "--max-wait=1h", "--logsql", filter, addr.as_str()],
+            &[],
+        );
+        assert_eq!(finished.status.code(), Some(status), "{filter}: {finished:?}");
+        assert!(finished.stdout.contains(output), "{filter}: {finished:?}");
     }
 }

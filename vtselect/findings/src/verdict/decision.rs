@@ -9,8 +9,9 @@ use std::collections::BTreeMap;
 
 /// An operation is compared if the baseline has this many stored requests of it.
 pub(super) const MIN_BASELINE_REQUESTS: f64 = 20.0;
-/// "Not worse" needs this share of the new version's requests to be in compared operations.
-const MIN_COMPARED_SHARE: f64 = 0.8;
+/// "Not worse" needs this share of the new version's requests to be in compared operations, and this share of the
+/// baseline's requests in operations that are seen working.
+pub(super) const MIN_COMPARED_SHARE: f64 = 0.8;
 /// A percentile, or the odds of a failure, must grow by this factor to matter.
 const MIN_FACTOR: f64 = 1.5;
 const MIN_SLOWDOWN_NANOS: f64 = 5e6;
@@ -129,7 +130,7 @@ impl ShareTest {
         if !has_factor || new - baseline < MIN_EXCESS {
             return 0.0;
         }
-        let (excess, standard_error) = self.new.excess_over(self.baseline);
+        let (excess, standard_error) = self.new.excess_over(self.baseline.with_typical_variance());
         excess / standard_error
     }
 
@@ -258,7 +259,7 @@ fn count_longer(cell: &RequestCell, limit: f64) -> f64 {
     longer.map(|(_, requests)| requests).sum()
 }
 
-fn quantile(cells: &[RequestCell], fraction: f64) -> f64 {
+pub(super) fn quantile(cells: &[RequestCell], fraction: f64) -> f64 {
     let mut durations: Vec<(f64, f64)> = cells.iter().flat_map(|cell| &cell.durations).copied().collect();
     durations.sort_by(|a, b| a.0.total_cmp(&b.0));
     let mut remaining = fraction * durations.iter().map(|(_, requests)| requests).sum::<f64>();

@@ -1,8 +1,9 @@
 //! The verdict on a deployment: whether a new version of a service is worse than a baseline version.
 //!
 //! `selection` picks the versions, `spans` reads their requests, `decision` compares them with the statistics of
-//! `share`, and `reasons` explains the result.
+//! `share`, `coverage` finds the operations that are not yet seen working, and `reasons` explains the result.
 
+mod coverage;
 mod decision;
 mod reasons;
 mod selection;
@@ -20,14 +21,18 @@ use common_model::span::SpanKind;
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::{Column, SpanFilter};
+use coverage::OperationCoverage;
 use decision::{RequestSample, decide, request_count};
-use selection::{SeenValue, list_names, read_values, select_baseline, select_new};
+use selection::{SeenValue, list_names, read_values, select_baseline, select_new, select_period};
 use spans::VersionSpans;
+use std::time::Duration;
 
 /// The baseline may have stopped before the range, so at least this long a period before it is searched too.
 const MIN_LOOKBACK_NANOS: u64 = 60 * NANOS_PER_MINUTE;
 /// The baseline is limited to the new version's period if it served this many requests per new request in it.
 const MIN_CONCURRENT_RATIO: f64 = 0.5;
+/// Span names that contain ids make the number of operations unbounded.
+const MAX_UNSEEN_OPERATIONS: usize = 100;
 
 /// The versions to compare.
 pub struct VersionQuery {
@@ -38,6 +43,10 @@ pub struct VersionQuery {
     pub version: Option<String>,
     /// Default: the earlier version that ran last
     pub baseline: Option<String>,
+    /// The time after the new version's first request that is not judged
+    pub warmup: Duration,
+    /// The time after the new version's first request in which the verdict waits for unseen operations
+    pub max_wait: Duration,
 }
 
 /// The verdict on a version, with its reasons.
@@ -50,6 +59,8 @@ pub struct VersionReport {
     pub versions: Option<[ComparedVersion; 2]>,
     /// Proven and suspected regressions, most significant first
     pub comparisons: Vec<MeasureComparison>,
+    /// Operations of the baseline that the new version has not been seen to serve successfully, busiest first
+    pub unseen_operations: Vec<String>,
 }
 
 /// The requests of a version that were compared.
@@ -117,14 +128,34 @@ pub fn compare_versions(
         let version = query.baseline.as_deref().unwrap_or("an earlier version");
         return not_found(&format!("requests of {version} to compare {} with", new.name));
     };
+    let Some(period) = select_period(new.period, range, query.warmup) else {
+        let seconds = query.warmup.as_secs_f64();
+        let reason = format!("{} has no requests after its warm-up of {seconds} s yet.", new.name);
+        let versions = [new, baseline].map(|version| ComparedVersion {
+            name: version.name.clone(),
+            requests: 0.0,
+            period: version.period,
+        });
+        return Ok(VersionReport {
+            versions: Some(versions),
+            ..VersionReport::without_versions(reason)
+        });
+    };
     let spans_of = |version: &SeenValue| VersionSpans {
         reader,
         period: version.period,
         filter: service_filter.clone().and(string_filter(column.clone(), &version.name)),
     };
     let mut spans = [spans_of(new), spans_of(baseline)];
-    spans[0].period.start = new.period.start.max(range.start);
-    compare(spans, [new.name.as_str(), baseline.name.as_str()], &requests)
+    spans[0].period = period;
+    let age = Duration::from_nanos(range.end.0.saturating_sub(new.period.start.0));
+    let remaining_wait = query.max_wait.saturating_sub(age);
+    compare(
+        spans,
+        [new.name.as_str(), baseline.name.as_str()],
+        &requests,
+        remaining_wait,
+    )
 }
 
 /// The arrays hold the new version and the baseline.
@@ -132,19 +163,27 @@ fn compare(
     [new, mut baseline]: [VersionSpans<'_>; 2],
     names: [&str; 2],
     requests: &SpanFilter,
+    remaining_wait: Duration,
 ) -> Result<VersionReport, QueryError> {
     let new_sample = new.read_requests(requests)?;
-    let baseline_sample = read_baseline(&mut baseline, new.period, request_count(&new_sample), requests)?;
+    // The few minutes beside a canary may lack the baseline's less frequent operations.
+    let whole_baseline = baseline.read_requests(requests)?;
+    let coverage = OperationCoverage::measure(&new_sample, &whole_baseline, remaining_wait.is_zero());
+    let concurrent_baseline = narrow_baseline(&mut baseline, new.period, request_count(&new_sample), requests)?;
+    let baseline_sample = concurrent_baseline.unwrap_or(whole_baseline);
     let counts = [&new_sample, &baseline_sample].map(request_count);
     let mut decision = decide(&new_sample, &baseline_sample);
     let is_incomplete = decision.verdict == Verdict::NotWorse && new.reader.context.is_partial();
-    if is_incomplete {
+    if is_incomplete || (decision.verdict == Verdict::NotWorse && !coverage.is_sufficient()) {
         decision.verdict = Verdict::TooLittleData;
     }
 
     let mut reasons = reasons::describe_decision(&decision, names, counts);
     if is_incomplete {
         reasons.push("The result is partial, because some spans could not be read.".to_owned());
+    }
+    if decision.verdict != Verdict::Worse {
+        reasons.extend(reasons::describe_coverage(&coverage, names, remaining_wait));
     }
     let regressions = || decision.comparisons.iter().filter(|found| found.is_regression);
     if regressions().any(|found| found.measure == RequestMeasure::ErrorRate) {
@@ -165,28 +204,29 @@ fn compare(
         reasons,
         versions: Some(versions),
         comparisons: decision.comparisons,
+        unseen_operations: coverage.unseen.into_iter().take(MAX_UNSEEN_OPERATIONS).collect(),
     })
 }
 
-/// Reads the baseline's requests. Beside a canary, narrows the baseline to the canary's period, so that an incident that
-/// hits both versions is not blamed on the new one.
-fn read_baseline(
+/// Beside a canary, narrows the baseline to the canary's period and returns its requests, so that an incident that hits
+/// both versions is not blamed on the new one.
+fn narrow_baseline(
     baseline: &mut VersionSpans<'_>,
     new_period: TimeRange,
     new_requests: f64,
     requests: &SpanFilter,
-) -> Result<RequestSample, QueryError> {
+) -> Result<Option<RequestSample>, QueryError> {
     let whole = baseline.period;
     let concurrent = TimeRange::new(whole.start.max(new_period.start), whole.end.min(new_period.end));
     if concurrent.start <= concurrent.end {
         baseline.period = concurrent;
         let sample = baseline.read_requests(requests)?;
         if request_count(&sample) >= MIN_CONCURRENT_RATIO * new_requests {
-            return Ok(sample);
+            return Ok(Some(sample));
         }
         baseline.period = whole;
     }
-    baseline.read_requests(requests)
+    Ok(None)
 }
 
 impl VersionReport {
@@ -196,6 +236,7 @@ impl VersionReport {
             reasons: vec![reason],
             versions: None,
             comparisons: Vec::new(),
+            unseen_operations: Vec::new(),
         }
     }
 }

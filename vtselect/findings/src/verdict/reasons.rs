@@ -1,9 +1,12 @@
 //! Explains a decision in sentences.
 
+use super::coverage::{CoverageGap, MIN_SUCCESSES, OperationCoverage};
 use super::decision::{Decision, MIN_BASELINE_REQUESTS, MeasureComparison, RequestMeasure, Verdict};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 const MAX_DESCRIBED_COMPARISONS: usize = 5;
+const MAX_NAMED_OPERATIONS: usize = 5;
 /// A call is named if it is made this much more often per request, and at least twice as often.
 const MIN_ADDED_CALLS: f64 = 0.5;
 
@@ -47,6 +50,45 @@ fn describe_comparison(comparison: &MeasureComparison, [new, baseline]: [&str; 2
         ", which may be chance"
     };
     format!("The {measure} of {operation} is {value} in {new} and {usual} in {baseline}{doubt}.")
+}
+
+/// Names the operations that have not been seen working, and tells whether waiting helps.
+pub(super) fn describe_coverage(
+    coverage: &OperationCoverage,
+    [new, baseline]: [&str; 2],
+    remaining_wait: Duration,
+) -> Vec<String> {
+    let mut reasons = Vec::new();
+    if !coverage.failing.is_empty() {
+        let operations = list_operations(&coverage.failing);
+        reasons.push(format!("Most requests of {operations} fail in {new}."));
+    }
+    if !coverage.unseen.is_empty() {
+        let operations = list_operations(&coverage.unseen);
+        reasons.push(format!(
+            "Not yet seen working in {new}, with fewer than {MIN_SUCCESSES} successful stored requests: {operations}."
+        ));
+        reasons.push(match coverage.gap {
+            CoverageGap::Accepted => "The verdict does not wait for these operations.".to_owned(),
+            CoverageGap::Awaited => format!(
+                "The verdict waits up to {} s more for these operations.",
+                remaining_wait.as_secs_f64().ceil()
+            ),
+            CoverageGap::TooLarge => format!(
+                "These operations are too much of the work of {baseline} to pass without them. If one was removed or \
+                 renamed on purpose, exclude its names with the filter NOT derived:operation:in(\"OLD\", \"NEW\")."
+            ),
+        });
+    }
+    reasons
+}
+
+fn list_operations(operations: &[String]) -> String {
+    let (named, others) = operations.split_at(operations.len().min(MAX_NAMED_OPERATIONS));
+    match others.len() {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
 }
 
 /// Names the most frequent error of a version.

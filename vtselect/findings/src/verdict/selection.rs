@@ -1,13 +1,16 @@
-//! Finds the versions of a service, and selects the two to compare.
+//! Finds the versions of a service, and selects the two to compare and the period to judge.
 
 use crate::reader::{AnalysisReader, field_function, group_by, group_timestamp};
 use crate::time_steps::NANOS_PER_MINUTE;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::{Column, FunctionKind, SpanField, SpanFilter};
+use std::time::Duration;
 
 /// Versions that appear within this time after the start of the searched period were probably running before it.
 const STARTUP_WINDOW_NANOS: u64 = 5 * NANOS_PER_MINUTE;
+/// Spans may take this long to arrive, so a shorter silence does not mean that a version has stopped.
+const MAX_SPAN_DELAY_NANOS: u64 = NANOS_PER_MINUTE;
 const MAX_LISTED_NAMES: usize = 20;
 
 /// A value of an attribute, such as a version, and the period in which spans have it.
@@ -61,6 +64,21 @@ pub(super) fn select_baseline<'v>(versions: &'v [SeenValue], name: Option<&str>,
     }
     let earlier = versions.iter().take_while(|version| version.name != new);
     earlier.max_by_key(|version| version.period.end)
+}
+
+/// Returns the part of `range` in which to judge a version that served requests in `served`, or `None` while it warms up.
+/// A version that stopped during its warm-up, as after a crash or a short load test, is judged by the requests it has.
+pub(super) fn select_period(served: TimeRange, range: TimeRange, warmup: Duration) -> Option<TimeRange> {
+    let warmup_nanos = u64::try_from(warmup.as_nanos()).unwrap_or(u64::MAX);
+    let warmup_end = UnixNanos(served.start.0.saturating_add(warmup_nanos));
+    let start = if warmup_end <= served.end {
+        warmup_end
+    } else if range.end.0.saturating_sub(warmup_end.0) > MAX_SPAN_DELAY_NANOS {
+        served.start
+    } else {
+        return None;
+    };
+    Some(TimeRange::new(start.max(range.start), served.end))
 }
 
 /// Lists the newest names.

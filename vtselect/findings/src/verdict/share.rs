@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 /// Good and bad requests that are added to each sample, as in the Agresti-Coull interval. Without them, a small sample
 /// with no bad request would have no variance.
 const PSEUDO_REQUESTS: f64 = 2.0;
+/// The standard deviation of a normal distribution, in median absolute deviations.
+const DEVIATION_PER_MAD: f64 = 1.4826;
 
 /// Weighted counts of requests by time step.
 #[derive(Default)]
@@ -24,6 +26,8 @@ pub(super) struct ShareEstimate {
     /// The share including the pseudo requests
     adjusted: f64,
     variance: f64,
+    /// The variance if all time steps varied as little as most do
+    typical_variance: f64,
 }
 
 impl ShareCounts {
@@ -65,14 +69,36 @@ impl ShareCounts {
             observed,
             adjusted,
             variance: binomial.max(between_steps),
+            typical_variance: binomial.max(between_steps.min(self.typical_step_deviation().powi(2) / steps)),
         }
+    }
+
+    /// Estimates the standard deviation of the steps' shares. A minority of steps has little effect on it.
+    fn typical_step_deviation(&self) -> f64 {
+        let shares = || self.steps.values().map(|(bad, all)| bad / all);
+        let typical = median(shares().collect());
+        DEVIATION_PER_MAD * median(shares().map(|share| (share - typical).abs()).collect())
     }
 }
 
 impl ShareEstimate {
+    /// For the baseline in the proof of a regression. An incident in the baseline already raises its share. If it raised
+    /// the variance too, even a version whose requests are all bad could be chance.
+    pub(super) fn with_typical_variance(self) -> Self {
+        Self {
+            variance: self.typical_variance,
+            ..self
+        }
+    }
+
     /// Returns by how much this share exceeds `baseline`, and the standard error of that difference.
     pub(super) fn excess_over(self, baseline: Self) -> (f64, f64) {
         let standard_error = (self.variance + baseline.variance).sqrt();
         (self.adjusted - baseline.adjusted, standard_error)
     }
+}
+
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values.get(values.len() / 2).copied().unwrap_or_default()
 }

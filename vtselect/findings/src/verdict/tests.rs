@@ -1,8 +1,12 @@
-//! The false alarm rate and the power of the decision, on simulated requests.
+//! The false alarm rate and the power of the decision, on simulated requests, and the conditions for passing.
 
+use super::coverage::{CoverageGap, OperationCoverage};
 use super::decision::{RequestCell, RequestSample, Verdict, decide};
+use super::selection::select_period;
 use super::spans::TIME_STEPS;
 use crate::testing::simulation::SimulationRng;
+use common_model::time::{TimeRange, UnixNanos};
+use std::time::Duration;
 
 /// The behavior that both versions of an operation share.
 struct OperationProfile {
@@ -157,4 +161,56 @@ fn a_sampled_span_is_one_observation() {
     assert_eq!(decide(&new, &baseline).verdict, Verdict::Worse);
     new.values_mut().flatten().for_each(|cell| cell.weight = 100.0);
     assert_eq!(decide(&new, &baseline).verdict, Verdict::TooLittleData);
+}
+
+#[test]
+fn an_overload_of_the_baseline_does_not_hide_a_slowdown() {
+    let cells = (0..TIME_STEPS as usize).map(|step| match step {
+        4 | 5 => uniform_cell(step, 400.0, 0.0, 3e9),
+        _ => uniform_cell(step, 100.0, 0.0, 3e8),
+    });
+    let baseline = RequestSample::from([("get".to_owned(), cells.collect())]);
+    let verdict = |nanos| decide(&sample(&[("get", 150.0, 0.0, nanos)]), &baseline).verdict;
+    assert_eq!(verdict(9e8), Verdict::Worse);
+    assert_ne!(verdict(3e8), Verdict::Worse);
+}
+
+#[test]
+fn the_wait_for_an_unseen_operation_depends_on_its_share() {
+    use CoverageGap::{Accepted, Awaited, TooLarge};
+    let new = sample(&[("ping", 1000.0, 0.0, 1e6), ("put", 1.0, 0.0, 1e6)]);
+    for (requests, nanos, gaps) in [
+        (6.0, 1e12, [Accepted, Accepted]),
+        (50.0, 1e7, [Awaited, Accepted]),
+        (5000.0, 1e6, [TooLarge, TooLarge]),
+        (500.0, 1e8, [TooLarge, TooLarge]),
+    ] {
+        let baseline = sample(&[("ping", 10_000.0, 0.0, 1e6), ("put", requests, 0.0, nanos)]);
+        for (is_wait_over, gap) in [false, true].into_iter().zip(gaps) {
+            let coverage = OperationCoverage::measure(&new, &baseline, is_wait_over);
+            assert_eq!(coverage.gap, gap, "{requests}, {is_wait_over}");
+            assert_eq!(coverage.unseen, ["put"]);
+        }
+    }
+}
+
+#[test]
+fn a_failing_operation_passes_only_if_it_failed_before() {
+    let healthy = ("get", 5000.0, 0.0, 1e7);
+    let new = sample(&[healthy, ("put", 3.0, 3.0, 1e7)]);
+    let passes = |old| OperationCoverage::measure(&new, &sample(&[healthy, old]), true).is_sufficient();
+    assert!(!passes(("put", 3.0, 0.0, 1e7)));
+    assert!(!passes(("former name", 3.0, 0.0, 1e7)));
+    assert!(passes(("put", 3.0, 3.0, 1e7)));
+}
+
+#[test]
+fn the_warmup_is_skipped_unless_the_version_stopped_in_it() {
+    let seconds =
+        |start: u64, end: u64| TimeRange::new(UnixNanos(start * 1_000_000_000), UnixNanos(end * 1_000_000_000));
+    let period = |served, range| select_period(served, range, Duration::from_secs(100));
+    assert_eq!(period(seconds(10, 100), seconds(0, 120)), None);
+    assert_eq!(period(seconds(10, 100), seconds(0, 300)), Some(seconds(10, 100)));
+    assert_eq!(period(seconds(10, 300), seconds(0, 300)), Some(seconds(110, 300)));
+    assert_eq!(period(seconds(10, 300), seconds(200, 300)), Some(seconds(200, 300)));
 }

@@ -4,6 +4,7 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use serde::Serialize;
 use std::sync::Arc;
+use std::time::Duration;
 use utoipa::ToSchema;
 
 use super::LogsqlApi;
@@ -15,11 +16,13 @@ use vtselect_findings::{ComparedVersion, MeasureComparison, VersionQuery, Versio
 use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
 
 /// Other parameters are rejected, because ignoring a misspelled one could pass a bad deployment.
-const KNOWN_PARAMS: [&str; 16] = [
+const KNOWN_PARAMS: [&str; 18] = [
     "service",
     "version",
     "baseline",
     "attribute",
+    "warmup",
+    "max_wait",
     "query",
     "start",
     "end",
@@ -47,6 +50,8 @@ pub(super) struct VerdictResponse {
     baseline: Option<ComparedVersionJson>,
     /// Proven and suspected regressions, most significant first.
     comparisons: Vec<MeasureComparisonJson>,
+    /// Up to 100 operations of the baseline that are not yet seen working in the new version, busiest first.
+    unseen_operations: Vec<String>,
 }
 
 /// The requests of a version that were compared.
@@ -94,6 +99,8 @@ struct MeasureComparisonJson {
         ("version" = Option<String>, Query, description = "The new version. Default: the newest."),
         ("baseline" = Option<String>, Query, description = "Default: the earlier version that ran last."),
         ("attribute" = Option<String>, Query, description = "The resource attribute that holds the version. Default: `service.version`."),
+        ("warmup" = Option<String>, Query, description = "The time after the new version's first request that is not judged. Default: `2m`."),
+        ("max_wait" = Option<String>, Query, description = "The time after the new version's first request in which the verdict waits for unseen operations. Default: `15m`."),
     ),
     responses(
         (status = 200, description = "The verdict.", body = VerdictResponse),
@@ -122,11 +129,18 @@ fn parse_query(args: &LogsqlArgs) -> Result<VersionQuery, LogsqlApiError> {
         Some(value) if value.is_empty() => Err(LogsqlApiError::bad_request(format!("{name} must not be empty"))),
         value => Ok(value),
     };
+    let duration = |name: &str, default: &str| -> Result<Duration, LogsqlApiError> {
+        u64::try_from(args.get_duration(name, default)?)
+            .map(Duration::from_nanos)
+            .map_err(|_| LogsqlApiError::bad_request(format!("{name} must not be negative")))
+    };
     Ok(VersionQuery {
         service: text("service")?.ok_or_else(|| LogsqlApiError::bad_request("service is required"))?,
         attribute: text("attribute")?.unwrap_or_else(|| "service.version".to_owned()),
         version: text("version")?,
         baseline: text("baseline")?,
+        warmup: duration("warmup", "2m")?,
+        max_wait: duration("max_wait", "15m")?,
     })
 }
 
@@ -144,6 +158,7 @@ impl From<VersionReport> for VerdictResponse {
                 .into_iter()
                 .map(MeasureComparisonJson::from)
                 .collect(),
+            unseen_operations: report.unseen_operations,
         }
     }
 }
