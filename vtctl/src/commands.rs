@@ -1,6 +1,7 @@
 //! Command-line definitions, with the `--help` text of each command. The `dispatch` module translates commands to
 //! requests.
 
+use super::alert_preview::AlertPreviewArguments;
 use super::argument_error::ArgumentError;
 use super::backup::BackupAction;
 use super::bucket::BucketAction;
@@ -327,6 +328,16 @@ pub(crate) enum CliCommand {
     ///   vtctl verdict orders 1.1.0 --baseline 1.0.0 --start 15m
     #[command(verbatim_doc_comment)]
     Verdict(Box<VerdictArguments>),
+    /// List the alerts that the notifier would have sent in a past time range
+    ///
+    /// Sends nothing, and works without --notifier.url. The --notifier flags default to those of the server. Each interval is
+    /// one query, so a long range takes minutes or hours. A + after a duration marks an alert that still fires at the end.
+    /// The exit status is 1 if an evaluation failed.
+    ///
+    ///   vtctl preview-alerts
+    ///   vtctl preview-alerts --start now-7d --notifier.interval 5m --notifier.criticalPercent 10
+    #[command(verbatim_doc_comment)]
+    PreviewAlerts(Box<AlertPreviewArguments>),
     /// Show, try or set the retention rules that downsample old partitions, or undo downsampling
     ///
     /// Downsampling keeps the traces that match a rule, and a sample of the others. To change how long partitions are kept,
@@ -457,6 +468,7 @@ impl CliCommand {
             Self::Export(arguments) => arguments.tenant.as_ref(),
             Self::Import(arguments) => arguments.tenant.as_ref(),
             Self::Usage(arguments) => arguments.tenant.as_ref(),
+            Self::PreviewAlerts(arguments) => arguments.tenant.as_ref(),
             Self::Verdict(arguments) => arguments.tenant.as_ref(),
             Self::Mask { action } => action.tenant(),
             _ => None,
@@ -686,6 +698,7 @@ pub(crate) mod tests {
             "export 2026-12-20 --tenant shop",
             "import spans.json --tenant shop",
             "usage --tenant shop",
+            "preview-alerts --tenant shop",
             "verdict orders --tenant shop",
             "mask try mask.toml tenant=shop",
         ] {

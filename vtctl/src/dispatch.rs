@@ -1,5 +1,6 @@
 //! Translates a command to the request that it needs: a read, or an admin request with its confirmation. Does no I/O.
 
+use super::alert_preview::AlertPreviewArguments;
 use super::backup::BackupAction;
 use super::bucket::BucketAction;
 use super::commands::{CliCommand, QueryAction, SnapshotAction, TransferAction};
@@ -63,6 +64,8 @@ pub(crate) enum CliRequest {
     Usage(Box<UsageArguments>),
     /// Sent to a vtselect or a vtsingle.
     Verdict(Box<VerdictArguments>),
+    /// Sent to a vtselect or a vtsingle.
+    PreviewAlerts(Box<AlertPreviewArguments>),
     /// Sent to a vtselect or a vtsingle, and to its identity provider.
     Login(LoginArguments),
     /// Contacts only the identity provider.
@@ -93,6 +96,7 @@ impl CliRequest {
             | Self::Export(_)
             | Self::Downsampling(_)
             | Self::Usage(_)
+            | Self::PreviewAlerts(_)
             | Self::Verdict(_) => Some(NodeApi::Select),
             Self::Import(_) => Some(NodeApi::Insert),
             Self::Mask(MaskAction::Text { .. }) | Self::Get(_) | Self::Post(_) | Self::Completions(_) => None,
@@ -206,6 +210,7 @@ pub(crate) fn to_request(command: &CliCommand, tenant: Option<TenantId>, default
         CliCommand::Import(arguments) => CliRequest::Import(arguments.clone()),
         CliCommand::Downsampling(arguments) => CliRequest::Downsampling(arguments.clone()),
         CliCommand::Usage(arguments) => CliRequest::Usage(arguments.clone()),
+        CliCommand::PreviewAlerts(arguments) => CliRequest::PreviewAlerts(arguments.clone()),
         CliCommand::Verdict(arguments) => CliRequest::Verdict(arguments.clone()),
         CliCommand::Mask { action } => CliRequest::Mask(action.clone()),
         CliCommand::Get { path } => CliRequest::Get(path.clone()),

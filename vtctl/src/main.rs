@@ -1,6 +1,7 @@
 //! The admin CLI: reads or changes the cluster state through a node's HTTP API, and prints the response. Commands
 //! without their own response types print whatever JSON the node returns as tables.
 
+mod alert_preview;
 mod aliases;
 mod argument_error;
 mod backup;
@@ -267,6 +268,13 @@ async fn run_command(client: &NodeHttpClient, arguments: &CliArguments, out: &mu
             }
             body
         }
+        CliRequest::PreviewAlerts(command_args) => {
+            let body = match alert_preview::fetch(client, addrs, &command_args).await {
+                Err(error) if verdict::is_invalid_argument(&error) => return Err(CliError::InvalidArgument(error)),
+                result => result?,
+            };
+            return show_alert_preview(&body, arguments.json, out);
+        }
         CliRequest::Verdict(command_args) => {
             let body = match verdict::fetch(client, addrs, &command_args).await {
                 Err(error) if verdict::is_invalid_argument(&error) => return Err(CliError::InvalidArgument(error)),
@@ -361,6 +369,19 @@ fn show_effect(effect: String, is_applied: bool, json: bool, out: &mut impl Writ
         print(&serde_json::to_string(&AdminEffectResponse { effect })?, true, out)
     } else {
         Ok(writeln!(out, "{effect}")?)
+    }
+}
+
+fn show_alert_preview(body: &str, json: bool, out: &mut impl Write) -> Result<(), CliError> {
+    let preview = alert_preview::AlertPreview::parse(body)?;
+    if json {
+        print(&serde_json::to_string(&preview)?, true, out)?;
+    } else {
+        preview.print(out)?;
+    }
+    match preview.incomplete_reason() {
+        Some(reason) => Err(CliError::PartialFailure(reason)),
+        None => Ok(()),
     }
 }
 

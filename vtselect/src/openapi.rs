@@ -3,16 +3,19 @@
 use crate::erase::ErasureOpenApi;
 use crate::export::ExportOpenApi;
 use crate::logsql::api::analysis_openapi;
+use crate::notifier::AlertPreviewOpenApi;
 use crate::retention::RetentionOpenApi;
 use crate::usage::UsageOpenApi;
 use utoipa::OpenApi as _;
 
-/// Returns the description of the endpoints for erasure, retention rules, storage usage, export and trace analysis.
+/// Returns the description of the endpoints for erasure, retention rules, storage usage, export, alerts and trace
+/// analysis.
 pub fn openapi() -> utoipa::openapi::OpenApi {
     ErasureOpenApi::openapi()
         .merge_from(RetentionOpenApi::openapi())
         .merge_from(UsageOpenApi::openapi())
         .merge_from(ExportOpenApi::openapi())
+        .merge_from(AlertPreviewOpenApi::openapi())
         .merge_from(analysis_openapi())
 }
 

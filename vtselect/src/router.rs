@@ -232,6 +232,7 @@ fn routes(config: &SelectConfig, runner: Arc<QueryRunner>, prometheus: Arc<Prome
     router = router.merge(UsageApi::new(config, runner.clone()).router());
     router = router.nest(zipkin::BASE, ZipkinApi::new(config, runner.clone()).router());
     router = router.merge(export::router(runner.clone()));
+    router = router.merge(notifier::preview_router(&config.notifier, runner.clone()));
     router = router.nest(logsql::BASE, LogsqlApi::new(runner.clone()).router());
     router = router.merge(logsql::tenant_ids::router(runner.clone()));
     if !config.mcp_disable {

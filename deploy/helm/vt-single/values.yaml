@@ -72,6 +72,8 @@ notifier:
   urls: []
   # -- External URL of the web UI, for the links in alerts. Default: `auth.publicUrl`
   externalUrl: ""
+  # -- Secret with the key `token`, the bearer token for Alertmanager
+  bearerTokenSecretName: ""
 
 usage:
   # -- Monthly price of a gigabyte on disk, such as `0.08`, for cost attribution (docs/data/usage.md). Default: show bytes only

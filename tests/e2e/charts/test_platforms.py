@@ -66,3 +66,19 @@ def test_credentials_in_urls_reach_the_flags_through_a_secret(chart, kind, compo
         return pod
 
     assert render("hunter2") != render("hunter3"), "a new password must restart the pods"
+
+
+@pytest.mark.parametrize(
+    "chart, kind, component", [("vt-cluster", "Deployment", "vtselect"), ("vt-single", "StatefulSet", "server")]
+)
+def test_tokens_and_headers_of_the_notifier_stay_out_of_pod_specs(chart, kind, component):
+    for flag in ("bearerToken", "headers"):
+        manifests = json.dumps(with_values(rf"{component}.extraArgs.notifier\.{flag}=key:hunter2", chart=chart))
+        assert f"--notifier.{flag}=$(" in manifests and "hunter2" not in manifests
+        assert base64.b64encode(b"key:hunter2").decode() in manifests
+
+    pod = find(with_values("notifier.bearerTokenSecretName=ours", chart=chart), kind, component)["spec"]["template"]["spec"]
+    container = pod["containers"][0]
+    assert "--notifier.bearerTokenFile=/etc/vt/notifier-token/token" in container["args"]
+    assert "/etc/vt/notifier-token" in [mount["mountPath"] for mount in container["volumeMounts"]]
+    assert "ours" in [volume.get("secret", {}).get("secretName") for volume in pod["volumes"]]

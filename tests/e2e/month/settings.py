@@ -16,6 +16,9 @@ SAMPLE_ONE_IN = 4
 # The clock steps to each of these hours of a day. The daily checks follow the last step.
 STEP_HOURS = range(2, 24, 3)
 
+# The notifier's default of 30s takes 2,880 queries for each day, far more than all other checks.
+ALERT_INTERVAL = os.environ.get("MONTH_ALERT_INTERVAL", "30m")
+
 # vt measures these periods on the monotonic clock, on which a day of the test takes a few seconds. The comments give the defaults.
 # The test itself replaces two more timers: it flushes after a step (--storage.flushInterval), and creates the CronJob's backups.
 STORAGE_PERIODS = {

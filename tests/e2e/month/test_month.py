@@ -9,6 +9,7 @@ from contextlib import ExitStack, contextmanager
 
 import lifecycle
 import pytest
+from alerts import check_alerts
 from clock import HOUR, start_of
 from deployment import Deployment
 from events import EventSchedule
@@ -56,6 +57,9 @@ class MonthRun:
         if self.deployment.select.is_up:
             with self._timed("queries"):
                 self._check(day)
+            with self._timed("alerts"):
+                for failure in check_alerts(self.deployment):
+                    self._fail(f"day {day}: {failure}")
 
     def _ingest(self, day: int) -> None:
         for workload in self.workloads:

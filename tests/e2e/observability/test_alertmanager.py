@@ -1,9 +1,11 @@
-"""A dead dependency causes one notification through a real Alertmanager, and its recovery another, although two nodes report it."""
+"""A dead dependency notifies once per severity through a real Alertmanager, and resolves once, although two nodes report it."""
 
+import collections
 import contextlib
 import http.server
 import json
 import random
+import re
 import subprocess
 import threading
 import time
@@ -45,7 +47,7 @@ def alertmanager(tmp_path, receiver):
     """The address of an Alertmanager that notifies `receiver`."""
     addr = f"{HOST}:{free_ports(1)[0]}"
     webhook = {"url": f"http://{HOST}:{receiver.server_port}/", "send_resolved": True}
-    route = {"receiver": "mock", "group_by": ["alertname", "tenant", "suspect"], "group_wait": "10s", "group_interval": "10s"}
+    route = {"receiver": "mock", "group_by": ["..."], "group_wait": "10s", "group_interval": "10s"}
     config = tmp_path / "alertmanager.yaml"
     config.write_text(yaml.safe_dump({"route": route, "receivers": [{"name": "mock", "webhook_configs": [webhook]}]}))
     flags = [f"--config.file={config}", f"--storage.path={tmp_path}/alertmanager", f"--web.listen-address={addr}"]
@@ -130,24 +132,38 @@ def test_an_incident_fires_once_and_resolves_once(tmp_path, receiver, alertmanag
     def statuses():
         return [notification["status"] for notification in receiver.notifications]
 
+    def critical_alerts():
+        alerts = [alert for notification in receiver.notifications for alert in notification["alerts"]]
+        return [alert for alert in alerts if alert["labels"]["severity"] == "critical"]
+
+    def assert_each_alert_was(*expected):
+        histories = collections.defaultdict(list)
+        for notification in receiver.notifications:
+            histories[notification["groupKey"]].append(notification["status"])
+        assert {tuple(history) for history in histories.values()} == {expected}, histories
+
+    def is_resolved():
+        return statuses().count("resolved") == statuses().count("firing")
+
     traffic.run(QUIET_SECONDS, is_database_dead=False)
     assert statuses() == []
 
-    seconds = traffic.run(MAX_SECONDS_TO_NOTIFY, is_database_dead=True, is_done=statuses)
-    assert statuses() == ["firing"], selects[0].log.read_text()
-    (alert,) = receiver.notifications[0]["alerts"]
-    print(f"\nnotified {seconds:.0f} s after the fault: {alert['annotations']['summary']}")
-    assert alert["labels"] == {"alertname": "VtAnomaly", "tenant": "0:0", "suspect": "orders-db"}
+    seconds = traffic.run(MAX_SECONDS_TO_NOTIFY, is_database_dead=True, is_done=critical_alerts)
+    assert critical_alerts(), selects[0].log.read_text()
+    print(f"\nnotified {seconds:.0f} s after the fault: {critical_alerts()[0]['annotations']['summary']}")
 
     selects[0].kill()
     selects[0] = start("vtselect", select_ports[0], *flags)
     traffic.run(QUIET_SECONDS, is_database_dead=True)
-    assert statuses() == ["firing"]
+    assert_each_alert_was("firing")
     for select in selects:
-        assert "vt_notifier_alerts 1" in select.metrics().splitlines()
+        assert re.search(r"(?m)^vt_notifier_alerts [1-3]$", select.metrics())
 
-    seconds = traffic.run(MAX_SECONDS_TO_RESOLVE, is_database_dead=False, is_done=lambda: len(statuses()) > 1)
-    assert statuses() == ["firing", "resolved"]
+    seconds = traffic.run(MAX_SECONDS_TO_RESOLVE, is_database_dead=False, is_done=is_resolved)
+    assert_each_alert_was("firing", "resolved")
     print(f"resolved {seconds:.0f} s after the recovery")
     traffic.run(QUIET_SECONDS, is_database_dead=False)
-    assert statuses() == ["firing", "resolved"]
+    assert_each_alert_was("firing", "resolved")
+    for notification in receiver.notifications:
+        labels = {name: value for name, value in notification["commonLabels"].items() if name not in ("severity", "outage")}
+        assert labels == {"alertname": "VtAnomaly", "tenant": "0:0", "suspect": "orders-db"}

@@ -69,6 +69,7 @@ const SINGLE_NODE_ENDPOINTS: &[(&str, &str, RequiredAccess)] = &[
     ("GET", "/select/ui/message?trace_id=1&span_id=1&hash=1", Select),
     ("GET", "/select/ui/senders", Select),
     ("GET", "/select/ui/status", Admin),
+    ("GET", "/select/alerts/preview?start=now-1m", Select),
     ("GET", "/select/logsql/traces?query=*", Select),
     ("GET", "/select/logsql/calls?query=*", Select),
     ("GET", "/select/logsql/errors?query=*", Select),

@@ -6,7 +6,8 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
-use tests::process::ServerOptions;
+use tests::process::{Server, ServerOptions};
+use tests::vtctl::vtctl;
 
 /// Limits on waiting for a request, and for a request with alerts.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -76,12 +77,18 @@ fn failing_service() -> Value {
         })
     };
     let spans: Vec<Value> = (1..=2_400).map(span).collect();
-    let resource = json!({"attributes": [{"key": "service.name", "value": {"stringValue": "orders"}}]});
+    let attributes = [
+        ("service.name", "orders"),
+        ("service.namespace", "shop"),
+        ("deployment.environment.name", "live"),
+    ]
+    .map(|(key, value)| json!({"key": key, "value": {"stringValue": value}}));
+    let resource = json!({"attributes": attributes});
     json!({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]})
 }
 
 #[test]
-fn an_incident_of_a_selected_tenant_reaches_every_alertmanager() {
+fn a_finding_of_a_selected_tenant_reaches_every_alertmanager() {
     let (broken_addr, broken) = mock_alertmanager(500);
     let (healthy_addr, healthy) = mock_alertmanager(200);
     let server = ServerOptions::default()
@@ -89,6 +96,7 @@ fn an_incident_of_a_selected_tenant_reaches_every_alertmanager() {
             "--notifier.url=http://ann:hunter2@{broken_addr},http://ann:hunter2@{healthy_addr}/am"
         ))
         .flag("--notifier.interval=1s")
+        .flag("--notifier.allFindings")
         .flag("--notifier.tenants=7:*")
         .flag("--notifier.labels=env=test")
         .flag("--notifier.externalUrl=https://traces.example/")
@@ -124,4 +132,56 @@ fn an_incident_of_a_selected_tenant_reaches_every_alertmanager() {
     assert!(!server.log().contains("hunter2"));
     let flags = server.get("/flags").1;
     assert!(flags.contains("notifier.url") && !flags.contains("hunter2"), "{flags}");
+}
+
+#[test]
+fn an_outage_is_sent_with_routing_labels_and_hidden_credentials() {
+    let (addr, requests) = mock_alertmanager(200);
+    let server = ServerOptions::default()
+        .flag(format!("--notifier.url=http://{addr}"))
+        .flag("--notifier.interval=1s")
+        .flag("--notifier.bearerToken=hunter2")
+        .flag("--notifier.headers=X-Scope-OrgID: a,b^^X-Api-Key:hunter3")
+        .start();
+    server.send_otlp_json(&failing_service());
+
+    let request = next_with_alerts(&requests);
+    for header in [
+        "authorization: bearer hunter2",
+        "x-scope-orgid: a,b",
+        "x-api-key: hunter3",
+    ] {
+        assert!(request.head.to_lowercase().contains(header), "{}", request.head);
+    }
+    let labels = json!({
+        "alertname": "VtAnomaly", "tenant": "0:0", "suspect": "orders",
+        "severity": "critical", "outage": "true", "environment": "live", "namespace": "shop",
+    });
+    let alert = &request.alerts[0];
+    assert_eq!(alert["labels"], labels);
+    assert!(alert["annotations"]["harm"].is_string(), "{alert}");
+    let link = alert["generatorURL"].as_str().unwrap();
+    assert!(link.ends_with("&env=live&suspect=orders"), "{link}");
+    assert!(!server.log().contains("hunter"));
+    assert!(!server.get("/flags").1.contains("hunter"));
+}
+
+#[test]
+fn vtctl_previews_alerts_with_other_settings_and_without_an_alertmanager() {
+    let server = Server::new();
+    server.send_otlp_json(&failing_service());
+    let addr = format!("--addr={}", server.http_addr());
+    for (flag, status, output) in [
+        ("--notifier.interval=1m", 0, "critical (outage)"),
+        ("--json", 0, r#""is_resolved":false"#),
+        ("--notifier.nonProduction=LIVE", 0, "0 critical, 1 other"),
+        ("--notifier.allFindings=true", 0, "0 critical, 1 other"),
+        ("--end=now-6m", 0, "0 critical, 0 other"),
+        ("--tenant=7:0", 0, "0 critical, 0 other"),
+        ("--notifier.criticalPercent=101", 2, ""),
+    ] {
+        let finished = vtctl(&[addr.as_str(), "preview-alerts", "--start=now-10m", flag], &[]);
+        assert_eq!(finished.status.code(), Some(status), "{flag}: {finished:?}");
+        assert!(finished.stdout.contains(output), "{flag}: {finished:?}");
+    }
 }

@@ -1,19 +1,27 @@
 //! Command-line flags of the notifier, and their validation.
 
-use super::alert::{ALERT_NAME_LABEL, AlertLabels, SUSPECT_LABEL, TENANT_LABEL};
+use super::alert::{ALERT_NAME_LABEL, AlertBuilder, AlertLabels, SUSPECT_LABEL, TENANT_LABEL};
+use super::headers::NotifierHeaderError;
 use crate::http_client::{HttpUrlError, parse_http_url};
 use clap::Args;
 use common_base::config::{ListenAddr, Period};
 use common_server::http::PathPrefix;
 use common_server::tenancy::TenantPattern;
+use regex::{Regex, RegexBuilder};
+use std::path::PathBuf;
 use std::time::Duration;
 use url::Url;
 
 const ALERTS_PATH: &str = "/api/v2/alerts";
 
-const MIN_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const MIN_INTERVAL: Duration = Duration::from_secs(1);
 /// With a longer interval, many incidents would begin and end between two evaluations.
 const MAX_INTERVAL: Duration = Duration::from_secs(300);
+
+/// Matches whole words, which digits and punctuation end. Unknown names count as production, because a missed page
+/// costs more than a needless one.
+const DEFAULT_NON_PRODUCTION: &str = "(^|[^a-z])(staging|stage|stg|dev|development|test|testing|qa|uat|sandbox|preview|\
+    (pre|non)[-_]?prod(uction)?|local|ci)([^a-z]|$)";
 
 /// The destinations and schedule for notifications about anomalies.
 #[derive(Args, Clone, PartialEq, Debug)]
@@ -41,9 +49,52 @@ pub struct NotifierConfig {
     )]
     pub notifier_tenants: Vec<TenantPattern>,
 
-    /// Additional labels of all alerts, separated by commas, such as env=prod,severity=warning
+    /// Additional labels of all alerts, separated by commas, such as cluster=eu,team=shop. They override severity,
+    /// outage, environment and namespace
     #[arg(long = "notifier.labels", value_delimiter = ',', value_name = "LABELS")]
     pub notifier_labels: Vec<String>,
+
+    /// Percentage of harmed requests from which an incident is critical
+    #[arg(long = "notifier.criticalPercent", default_value = "5", value_name = "PERCENT")]
+    pub notifier_critical_percent: f64,
+
+    /// Regular expression for the environments whose incidents are only warnings. It ignores case, and may match any part of
+    /// the name. If it is empty, all environments are production
+    #[arg(long = "notifier.nonProduction", default_value = DEFAULT_NON_PRODUCTION, value_name = "REGEX")]
+    pub notifier_non_production: String,
+
+    /// Send every confirmed anomaly, however harmless, instead of incidents. These alerts have no severity, environment or
+    /// namespace
+    #[arg(long = "notifier.allFindings")]
+    pub notifier_all_findings: bool,
+
+    /// Bearer token for every --notifier.url
+    #[arg(long = "notifier.bearerToken", value_name = "TOKEN")]
+    pub notifier_bearer_token: Option<String>,
+
+    /// File with the bearer token for every --notifier.url. It is read for each request
+    #[arg(long = "notifier.bearerTokenFile", value_name = "FILE")]
+    pub notifier_bearer_token_file: Option<PathBuf>,
+
+    /// HTTP headers for every --notifier.url, separated by ^^, such as X-Scope-OrgID:shop^^X-Api-Key:KEY
+    #[arg(long = "notifier.headers", value_name = "HEADERS")]
+    pub notifier_headers: Option<String>,
+}
+
+/// The validated flags that decide which alerts an evaluation produces.
+pub(super) struct AlertSettings {
+    pub(super) builder: AlertBuilder,
+    /// From 0 to 1
+    pub(super) critical_share: f64,
+    pub(super) sends_all_findings: bool,
+    non_production: Regex,
+}
+
+impl AlertSettings {
+    pub(super) fn is_production(&self, environment: &str) -> bool {
+        // An empty expression matches every name, so clearing the flag would otherwise turn off all pages.
+        self.non_production.as_str().is_empty() || !self.non_production.is_match(environment)
+    }
 }
 
 /// The reason why the notifier cannot start.
@@ -63,6 +114,12 @@ pub(crate) enum NotifierConfigError {
     LabelSeparator(String),
     #[error("--notifier.labels: the label {0:?} is already set")]
     DuplicateLabel(String),
+    #[error("--notifier.criticalPercent must be above 0 and at most 100")]
+    CriticalPercent,
+    #[error("--notifier.nonProduction: {0}")]
+    NonProduction(regex::Error),
+    #[error(transparent)]
+    Headers(#[from] NotifierHeaderError),
 }
 
 impl Default for NotifierConfig {
@@ -74,11 +131,38 @@ impl Default for NotifierConfig {
             notifier_external_url: None,
             notifier_tenants: vec![TenantPattern::All],
             notifier_labels: Vec::new(),
+            notifier_critical_percent: 5.0,
+            notifier_non_production: DEFAULT_NON_PRODUCTION.to_owned(),
+            notifier_all_findings: false,
+            notifier_bearer_token: None,
+            notifier_bearer_token_file: None,
+            notifier_headers: None,
         }
     }
 }
 
 impl NotifierConfig {
+    /// Returns the settings for alerts whose links start with `external_url`.
+    pub(super) fn alert_settings(&self, external_url: String) -> Result<AlertSettings, NotifierConfigError> {
+        let percent = self.notifier_critical_percent;
+        if percent.is_nan() || percent <= 0.0 || percent > 100.0 {
+            return Err(NotifierConfigError::CriticalPercent);
+        }
+        let non_production = RegexBuilder::new(&self.notifier_non_production)
+            .case_insensitive(true)
+            .build()
+            .map_err(NotifierConfigError::NonProduction)?;
+        Ok(AlertSettings {
+            builder: AlertBuilder {
+                external_url,
+                labels: self.labels()?,
+            },
+            critical_share: percent / 100.0,
+            sends_all_findings: self.notifier_all_findings,
+            non_production,
+        })
+    }
+
     /// Returns the URL of each Alertmanager's endpoint for alerts.
     pub(super) fn alerts_urls(&self) -> Result<Vec<Url>, NotifierConfigError> {
         let mut urls = Vec::new();

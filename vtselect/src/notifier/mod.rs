@@ -1,33 +1,40 @@
-//! Sends anomalies to Alertmanager, without any alerting rules.
+//! Sends incidents to Alertmanager, without any alerting rules.
 //!
-//! In each interval, the recent spans of all `tenants` are searched for anomalies (`evaluation`). The confirmed, ongoing
-//! ones become alerts (`alert`), which are sent again in every interval (`active`, `sender`). Select nodes do not
-//! coordinate and store nothing: they send alerts with equal labels, which Alertmanager merges.
+//! In each interval (`schedule`), the incidents of all `tenants` are updated (`evaluation`). They become alerts
+//! (`alert`), which are sent again in every interval until they are resolved (`active`, `delivery`, `sender`). Select
+//! nodes do not coordinate and store nothing: they send alerts with equal labels, which Alertmanager merges. `preview`
+//! runs the same evaluations over a past range.
 
 mod active;
 mod alert;
 mod config;
+mod delivery;
 mod evaluation;
+mod headers;
+mod preview;
+mod schedule;
 mod sender;
 mod tenants;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use config::{NotifierConfig, own_url};
+pub(crate) use preview::{AlertPreviewOpenApi, preview_router};
 
 use active::ActiveAlerts;
-use alert::{Alert, AlertBuilder};
-use bytes::Bytes;
+use alert::Alert;
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
-use common_plan::contract::QueryError;
-use config::NotifierConfigError;
-use evaluation::{find_anomalies, latest_range, until_next_range};
+use common_server::running_queries::QueryCaller;
+use config::{AlertSettings, NotifierConfigError};
+use delivery::AlertDelivery;
+use evaluation::TenantEvaluator;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use headers::NotifierHeaders;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
-use serde_json::Value;
-use std::collections::BTreeSet;
+use schedule::{latest_boundary, until_next_boundary};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
@@ -50,16 +57,15 @@ pub(crate) fn start(
     describe_metrics();
     let urls = config.alerts_urls()?;
     let interval = config.interval()?;
-    let builder = AlertBuilder {
-        external_url: config.external_url(own_url)?,
-        labels: config.labels()?,
-    };
+    let settings = Arc::new(config.alert_settings(config.external_url(own_url)?)?);
+    let headers = NotifierHeaders::from_config(config)?;
     if urls.is_empty() {
         return Ok(());
     }
-    let (bodies, _) = watch::channel(Bytes::new());
+    let (firing, _) = watch::channel(Vec::<Alert>::new());
     for url in urls {
-        tokio::spawn(sender::send_alerts(url, bodies.subscribe()));
+        let delivery = AlertDelivery::new(&settings, interval);
+        tokio::spawn(sender::send_alerts(url, headers.clone(), delivery, firing.subscribe()));
     }
     let (listed_tenants, tenant_updates) = watch::channel(BTreeSet::new());
     let patterns = config.notifier_tenants.clone();
@@ -71,10 +77,10 @@ pub(crate) fn start(
     ));
     let notifier = Notifier {
         runner,
-        builder,
+        settings,
         interval,
         permits: Semaphore::new(MAX_CONCURRENT_EVALUATIONS),
-        bodies,
+        firing,
     };
     tokio::spawn(async move { notifier.run(tenant_updates).await });
     Ok(())
@@ -83,65 +89,81 @@ pub(crate) fn start(
 /// Schedules the evaluations and publishes their alerts.
 struct Notifier {
     runner: Arc<QueryRunner>,
-    builder: AlertBuilder,
+    settings: Arc<AlertSettings>,
     interval: Duration,
     permits: Semaphore,
-    /// The latest request body for the senders
-    bodies: watch::Sender<Bytes>,
+    /// The latest alerts, for the senders
+    firing: watch::Sender<Vec<Alert>>,
 }
 
 impl Notifier {
     /// Runs until the process exits. It never waits for an evaluation, so alerts do not expire while storage hangs.
     async fn run(&self, mut tenant_updates: watch::Receiver<BTreeSet<TenantId>>) {
-        let mut active = ActiveAlerts::new(self.interval);
+        let mut active = ActiveAlerts::default();
+        let mut idle = BTreeMap::<TenantId, TenantEvaluator>::new();
         let mut evaluations = FuturesUnordered::new();
         let mut in_progress = BTreeSet::<TenantId>::new();
         let mut next_interval = Instant::now();
         loop {
             tokio::select! {
                 () = tokio::time::sleep_until(next_interval) => {
-                    next_interval = Instant::now() + until_next_range(UnixNanos::now(), self.interval);
+                    next_interval = Instant::now() + until_next_boundary(UnixNanos::now(), self.interval);
                     self.publish(&active);
                 }
                 // After a restart, this renews the alerts of the previous process as early as possible.
                 Ok(()) = tenant_updates.changed() => {}
-                Some((tenant, result)) = evaluations.next() => {
-                    in_progress.remove(&tenant);
-                    if active.update(tenant, result) {
+                Some(finished) = evaluations.next() => {
+                    let evaluator: TenantEvaluator = finished;
+                    let tenant = evaluator.tenant();
+                    if active.update(tenant, evaluator.alerts()) {
                         self.publish(&active);
                     }
+                    in_progress.remove(&tenant);
+                    idle.insert(tenant, evaluator);
                     continue;
                 }
             }
-            let tenants = BTreeSet::clone(&tenant_updates.borrow_and_update());
-            active.retain_tenants(&tenants);
+            let mut tenants = BTreeSet::clone(&tenant_updates.borrow_and_update());
+            // Only an evaluation may resolve an alert, even if retention has deleted all spans of its tenant.
+            tenants.extend(active.tenants());
+            idle.retain(|tenant, _| tenants.contains(tenant));
             for tenant in tenants {
                 if in_progress.insert(tenant) {
-                    evaluations.push(self.evaluate(tenant));
+                    let evaluator = idle.remove(&tenant).unwrap_or_else(|| self.new_evaluator(tenant));
+                    evaluations.push(self.evaluate(evaluator));
                 }
             }
         }
     }
 
-    async fn evaluate(&self, tenant: TenantId) -> (TenantId, Result<Vec<Alert>, QueryError>) {
+    fn new_evaluator(&self, tenant: TenantId) -> TenantEvaluator {
+        TenantEvaluator::new(
+            self.runner.clone(),
+            self.settings.clone(),
+            tenant,
+            QueryCaller::default(),
+        )
+    }
+
+    async fn evaluate(&self, mut evaluator: TenantEvaluator) -> TenantEvaluator {
         // The semaphore is never closed.
         let _permit = self.permits.acquire().await;
-        let range = latest_range(UnixNanos::now(), self.interval);
-        let findings = find_anomalies(&self.runner, tenant, range).await;
+        let end = latest_boundary(UnixNanos::now(), self.interval);
+        let result = evaluator.evaluate(end).await;
         counter!("vt_notifier_evaluations_total").increment(1);
-        if let Err(error) = &findings {
+        if let Err(error) = result {
+            let tenant = evaluator.tenant();
             counter!("vt_notifier_evaluation_errors_total").increment(1);
             tracing::warn!(%error, %tenant, "the notifier cannot search for anomalies; known alerts keep firing");
         }
-        let alerts = findings.map(|findings| self.builder.build(tenant, range, &findings));
-        (tenant, alerts)
+        evaluator
     }
 
     /// Passes all alerts to the senders. An empty list is sent too, so that a wrong URL shows before an incident.
     fn publish(&self, active: &ActiveAlerts) {
-        let alerts = active.to_json(UnixNanos::now());
+        let alerts = active.to_vec();
         gauge!("vt_notifier_alerts").set(alerts.len() as f64);
-        self.bodies.send_replace(Bytes::from(Value::Array(alerts).to_string()));
+        self.firing.send_replace(alerts);
     }
 }
 

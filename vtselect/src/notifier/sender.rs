@@ -1,8 +1,12 @@
 //! Sends alerts to one Alertmanager. Each has its own task, so that a slow one does not delay the others.
 
+use super::alert::Alert;
+use super::delivery::AlertDelivery;
+use super::headers::NotifierHeaders;
 use crate::http_client::{HttpEndpoint, PostOutcome};
-use bytes::Bytes;
+use common_model::time::UnixNanos;
 use metrics::counter;
+use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -10,14 +14,21 @@ use url::Url;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Posts the latest request body whenever there is a new one. Each body has all alerts, so the next one is the retry.
-pub(super) async fn send_alerts(url: Url, mut bodies: watch::Receiver<Bytes>) {
+/// Posts the firing alerts whenever they are published. Each request has all of them, so the next one is the retry.
+pub(super) async fn send_alerts(
+    url: Url,
+    headers: NotifierHeaders,
+    mut delivery: AlertDelivery,
+    mut updates: watch::Receiver<Vec<Alert>>,
+) {
     let endpoint = Arc::new(HttpEndpoint::new(url, "--notifier.url", REQUEST_TIMEOUT));
     tracing::info!(url = endpoint.redacted_url(), "notifications about anomalies enabled");
-    while bodies.changed().await.is_ok() {
-        let body = Bytes::clone(&bodies.borrow_and_update());
+    while updates.changed().await.is_ok() {
+        let firing = updates.borrow_and_update().to_vec();
+        let body = Value::Array(delivery.prepare_request(&firing, UnixNanos::now())).to_string();
         let client = endpoint.clone();
-        let sent = tokio::task::spawn_blocking(move || client.post(&[("Content-Type", "application/json")], &body));
+        let headers = headers.clone();
+        let sent = tokio::task::spawn_blocking(move || post(&client, &headers, &body));
         let error = match sent.await {
             Ok(PostOutcome::Accepted) => None,
             Ok(PostOutcome::Retry(error, _) | PostOutcome::Rejected(error)) => Some(error),
@@ -27,6 +38,20 @@ pub(super) async fn send_alerts(url: Url, mut bodies: watch::Receiver<Bytes>) {
         if let Some(error) = error {
             counter!("vt_notifier_request_errors_total").increment(1);
             tracing::warn!(%error, url = endpoint.redacted_url(), "cannot send alerts to Alertmanager; retrying");
+        } else {
+            delivery.mark_accepted(&firing);
         }
     }
+}
+
+fn post(endpoint: &HttpEndpoint, headers: &NotifierHeaders, body: &str) -> PostOutcome {
+    let headers = match headers.read() {
+        Ok(headers) => headers,
+        Err(error) => return PostOutcome::Retry(error.to_string(), Duration::ZERO),
+    };
+    let headers: Vec<(&str, &str)> = headers
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.as_str()))
+        .collect();
+    endpoint.post(&headers, body.as_bytes())
 }

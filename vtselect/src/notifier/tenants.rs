@@ -12,10 +12,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use vtselect_findings::INCIDENT_HISTORY;
 use vtselect_runner::query::{QueryRequest, QueryRunner, ResultKind};
 
-/// A tenant without spans for this long has no baseline, so not even its silence is an anomaly.
-const MAX_IDLE_TIME: Duration = Duration::from_secs(3 * 3_600);
 /// Number of intervals between two listings. A new tenant needs several minutes for a baseline anyway.
 const INTERVALS_PER_LISTING: u32 = 10;
 
@@ -73,7 +72,8 @@ pub(super) fn recent_tenants(
     patterns: &[TenantPattern],
     now: UnixNanos,
 ) -> BTreeSet<TenantId> {
-    let first_day = now.saturating_sub(MAX_IDLE_TIME).day();
+    // A tenant without spans for this long has no baseline, so not even its silence is an incident.
+    let first_day = now.saturating_sub(INCIDENT_HISTORY).day();
     (0..groups.len())
         // A tenant also has a group if it has only run queries, including those of the notifier.
         .filter(|group| UsageTotals::from_group(groups, *group).spans > 0)

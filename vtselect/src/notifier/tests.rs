@@ -1,19 +1,21 @@
 use super::active::ActiveAlerts;
 use super::alert::{Alert, AlertBuilder, AlertLabels};
 use super::config::{NotifierConfig, own_url};
-use super::evaluation::{latest_range, until_next_range};
+use super::delivery::AlertDelivery;
+use super::headers::NotifierHeaders;
+use super::schedule::{latest_boundary, until_next_boundary};
 use super::tenants::recent_tenants;
 use common_base::config::Period;
 use common_model::ids::{SpanId, TenantId, TraceId};
 use common_model::span::SpanKind;
 use common_model::time::UnixNanos;
-use common_plan::contract::QueryError;
 use common_plan::query::usage::{DiskCategory, DiskUsageKey, UsageQuery, UsageTotals};
 use common_server::tenancy::TenantPattern;
 use serde_json::json;
-use std::collections::BTreeSet;
 use std::time::Duration;
-use vtselect_findings::{AnomalyFinding, AnomalySymptom, ExampleSpan, Proportion, SpanOperation};
+use vtselect_findings::{
+    AnomalyFinding, AnomalySymptom, ExampleSpan, INCIDENT_HISTORY, Incident, Proportion, Severity, SpanOperation,
+};
 
 const INTERVAL: Duration = Duration::from_secs(30);
 
@@ -65,7 +67,64 @@ fn build(findings: &[AnomalyFinding]) -> Vec<Alert> {
         external_url: "https://traces.example/vt".to_owned(),
         labels: AlertLabels::from([("env".to_owned(), "prod".to_owned())]),
     };
-    builder.build(tenant(), latest_range(at(5, 33, 10), INTERVAL), findings)
+    builder.finding_alerts(tenant(), at(5, 32, 59), findings)
+}
+
+fn incident(environment: &str, severities: &[Severity]) -> Incident {
+    Incident {
+        environment: environment.into(),
+        namespace: "shop".into(),
+        suspect: "orders".into(),
+        severities: severities.iter().copied().collect(),
+        since: at(5, 30, 0),
+        harm: format!("requests fail in {environment}"),
+        findings: vec![finding("orders")],
+    }
+}
+
+fn incident_alerts(labels: &str, incidents: &[Incident]) -> Vec<Alert> {
+    let config = NotifierConfig {
+        notifier_labels: labels.split(',').map(str::to_owned).collect(),
+        ..NotifierConfig::default()
+    };
+    let settings = config.alert_settings(String::new()).unwrap();
+    settings.builder.incident_alerts(tenant(), at(5, 32, 59), incidents)
+}
+
+fn new_delivery(notifier_all_findings: bool, interval: Duration) -> AlertDelivery {
+    let config = NotifierConfig {
+        notifier_all_findings,
+        ..NotifierConfig::default()
+    };
+    AlertDelivery::new(&config.alert_settings(String::new()).unwrap(), interval)
+}
+
+#[test]
+fn each_severity_of_an_incident_is_an_alert_that_links_to_it() {
+    let severities = [Severity::Warning, Severity::Critical, Severity::Outage];
+    let alerts = incident_alerts("", &[incident("eu&x=1 #", &severities)]);
+    let levels: Vec<(&str, bool)> = alerts
+        .iter()
+        .map(|alert| (alert.labels["severity"].as_str(), alert.labels.contains_key("outage")))
+        .collect();
+    assert_eq!(levels, [("critical", true), ("critical", false), ("warning", false)]);
+    assert_eq!(alerts[0].labels["environment"], "eu&x=1 #");
+    assert_eq!(alerts[0].labels["namespace"], "shop");
+    assert!(alerts[0].annotations["evidence_url"].ends_with("&env=eu%26x%3D1%20%23&suspect=orders"));
+}
+
+#[test]
+fn configured_labels_take_precedence_and_equal_alerts_are_merged_worst_first() {
+    let incidents = [
+        incident("staging", &[Severity::Warning]),
+        incident("production", &[Severity::Warning, Severity::Critical]),
+    ];
+    assert_eq!(incident_alerts("", &incidents).len(), 3);
+    let alerts = incident_alerts("severity=page,environment=eu", &incidents);
+    assert_eq!(alerts.len(), 1);
+    assert_eq!(alerts[0].labels["severity"], "page");
+    assert_eq!(alerts[0].annotations["harm"], "requests fail in production");
+    assert_eq!(alerts[0].annotations["description"].lines().count(), 2);
 }
 
 #[test]
@@ -144,53 +203,114 @@ fn an_incident_that_changes_is_not_a_new_alert() {
         since: at(5, 31, 0),
         ..finding("orders")
     };
-    let mut active = ActiveAlerts::new(INTERVAL);
-    assert!(active.update(tenant(), Ok(build(&[finding("orders")]))));
-    assert!(!active.update(tenant(), Ok(build(&[changed]))));
-    assert_eq!(active.to_json(at(5, 34, 0))[0]["annotations"]["symptom"], "slower");
-    assert!(active.update(tenant(), Ok(build(&[finding("orders"), finding("stock")]))));
+    let mut active = ActiveAlerts::default();
+    assert!(active.update(tenant(), &build(&[finding("orders")])));
+    assert!(!active.update(tenant(), &build(&[changed])));
+    assert_eq!(active.to_vec()[0].annotations["symptom"], "slower");
+    assert!(active.update(tenant(), &build(&[finding("orders"), finding("stock")])));
 }
 
 #[test]
-fn alerts_are_renewed_until_a_successful_evaluation_of_their_tenant_lacks_them() {
-    let mut active = ActiveAlerts::new(INTERVAL);
-    active.update(tenant(), Ok(build(&[finding("orders")])));
-    active.update(tenant(), Err(QueryError::Unavailable("storage is down".into())));
-    active.update(TenantId::default(), Ok(Vec::new()));
-    assert_eq!(active.to_json(at(6, 0, 0))[0]["endsAt"], "2026-01-01T06:02:00Z");
-
-    // An explicit resolution would override another node that still sees the incident.
-    active.update(tenant(), Ok(Vec::new()));
-    assert!(active.to_json(at(6, 1, 0)).is_empty());
+fn a_tenant_is_active_until_its_own_alerts_disappear() {
+    let mut active = ActiveAlerts::default();
+    active.update(tenant(), &build(&[finding("orders")]));
+    assert!(!active.update(TenantId::default(), &[]));
+    assert_eq!(Vec::from_iter(active.tenants()), [tenant()]);
+    assert!(active.update(tenant(), &[]));
+    assert_eq!(active.tenants().count(), 0);
 }
 
 #[test]
-fn alerts_outlive_several_intervals_and_a_restart() {
+fn a_resolution_is_sent_until_it_is_accepted() {
+    let alerts = incident_alerts("", &[incident("", &[Severity::Critical])]);
+    let mut delivery = new_delivery(false, INTERVAL);
+    assert_eq!(
+        delivery.prepare_request(&alerts, at(6, 0, 0))[0]["endsAt"],
+        "2026-01-01T06:30:00Z"
+    );
+    delivery.mark_accepted(&alerts);
+    for (minute, ends_at) in [(1, "2026-01-01T06:00:59Z"), (2, "2026-01-01T06:01:59Z")] {
+        assert_eq!(delivery.prepare_request(&[], at(6, minute, 0))[0]["endsAt"], ends_at);
+    }
+    delivery.mark_accepted(&[]);
+    assert!(delivery.prepare_request(&[], at(6, 3, 0)).is_empty());
+}
+
+#[test]
+fn a_pending_resolution_is_dropped_when_the_alert_fires_again_or_expires() {
+    let alerts = incident_alerts("", &[incident("", &[Severity::Critical])]);
+    let mut delivery = new_delivery(false, INTERVAL);
+    delivery.prepare_request(&alerts, at(6, 0, 0));
+    assert_eq!(delivery.prepare_request(&[], at(6, 1, 0)).len(), 1);
+    assert_eq!(
+        delivery.prepare_request(&alerts, at(6, 2, 0)),
+        [alerts[0].to_json(at(6, 32, 0))]
+    );
+    assert!(delivery.prepare_request(&[], at(6, 32, 0)).is_empty());
+}
+
+#[test]
+fn alerts_of_findings_expire_after_several_intervals_and_are_never_resolved() {
     for (seconds, ends_at) in [(1, "2026-01-01T06:02:00Z"), (300, "2026-01-01T06:20:00Z")] {
-        let mut active = ActiveAlerts::new(Duration::from_secs(seconds));
-        active.update(tenant(), Ok(build(&[finding("orders")])));
-        assert_eq!(active.to_json(at(6, 0, 0))[0]["endsAt"], ends_at);
+        let mut delivery = new_delivery(true, Duration::from_secs(seconds));
+        let request = delivery.prepare_request(&build(&[finding("orders")]), at(6, 0, 0));
+        assert_eq!(request[0]["endsAt"], ends_at);
+        assert!(delivery.prepare_request(&[], at(6, 1, 0)).is_empty());
     }
 }
 
 #[test]
-fn alerts_of_a_tenant_that_is_no_longer_evaluated_expire() {
-    let mut active = ActiveAlerts::new(INTERVAL);
-    active.update(tenant(), Ok(build(&[finding("orders")])));
-    active.retain_tenants(&BTreeSet::from([tenant()]));
-    assert_eq!(active.to_json(at(6, 0, 0)).len(), 1);
-    active.retain_tenants(&BTreeSet::new());
-    assert!(active.to_json(at(6, 0, 0)).is_empty());
+fn all_nodes_evaluate_the_same_range() {
+    assert_eq!(latest_boundary(at(5, 33, 10), INTERVAL), at(5, 33, 0));
+    assert_eq!(latest_boundary(at(5, 33, 39), INTERVAL), at(5, 33, 0));
+    assert_eq!(latest_boundary(at(5, 33, 40), INTERVAL), at(5, 33, 30));
+    assert_eq!(until_next_boundary(at(5, 33, 10), INTERVAL), INTERVAL);
+    assert_eq!(until_next_boundary(at(5, 33, 39), INTERVAL), Duration::from_secs(1));
 }
 
 #[test]
-fn all_nodes_evaluate_the_same_range() {
-    let range = latest_range(at(5, 33, 10), INTERVAL);
-    assert_eq!((range.start, range.end.0 + 1), (at(5, 18, 0), at(5, 33, 0).0));
-    assert_eq!(latest_range(at(5, 33, 39), INTERVAL), range);
-    assert_ne!(latest_range(at(5, 33, 40), INTERVAL), range);
-    assert_eq!(until_next_range(at(5, 33, 10), INTERVAL), INTERVAL);
-    assert_eq!(until_next_range(at(5, 33, 39), INTERVAL), Duration::from_secs(1));
+fn only_known_words_mark_an_environment_as_non_production() {
+    let mut config = NotifierConfig::default();
+    let settings = config.alert_settings(String::new()).unwrap();
+    for name in ["Staging", "dev2", "eu_qa_1", "pre-prod", "nonprod", "preview-481"] {
+        assert!(!settings.is_production(name), "{name}");
+    }
+    for name in ["", "prod", "devices", "latest", "pci", "qatar", "backstage"] {
+        assert!(settings.is_production(name), "{name}");
+    }
+    config.notifier_non_production.clear();
+    assert!(config.alert_settings(String::new()).unwrap().is_production("staging"));
+}
+
+#[test]
+fn the_token_file_is_read_for_each_request() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), "old").unwrap();
+    let config = NotifierConfig {
+        notifier_bearer_token_file: Some(file.path().to_owned()),
+        ..NotifierConfig::default()
+    };
+    let headers = NotifierHeaders::from_config(&config).unwrap();
+    std::fs::write(file.path(), "new\n").unwrap();
+    assert_eq!(headers.read().unwrap().last().unwrap().1, "Bearer new");
+}
+
+#[test]
+fn invalid_headers_are_rejected_without_repeating_them() {
+    for (headers, token) in [
+        ("hunter2", ""),
+        ("A:hunter2\r\nB:c", ""),
+        ("", "hunter2\nB:c"),
+        ("authorization:hunter2", "hunter2"),
+    ] {
+        let config = NotifierConfig {
+            notifier_headers: Some(headers.to_owned()),
+            notifier_bearer_token: Some(token.to_owned()),
+            ..NotifierConfig::default()
+        };
+        let error = NotifierHeaders::from_config(&config).err().unwrap().to_string();
+        assert!(!error.contains("hunter2"), "{error}");
+    }
 }
 
 #[test]
@@ -213,8 +333,14 @@ fn selected_tenants_with_recent_spans_are_evaluated() {
         let tenants = recent_tenants(&groups, &[pattern], now);
         tenants.into_iter().map(|tenant| tenant.account()).collect()
     };
-    assert_eq!(accounts(TenantPattern::All, at(2, 0, 0)), [1, 2]);
-    assert_eq!(accounts(TenantPattern::All, at(4, 0, 0)), [1]);
+    assert_eq!(
+        accounts(TenantPattern::All, yesterday.saturating_add(INCIDENT_HISTORY)),
+        [1, 2]
+    );
+    assert_eq!(
+        accounts(TenantPattern::All, today.saturating_add(INCIDENT_HISTORY)),
+        [1]
+    );
     assert_eq!(accounts(TenantPattern::Account(2), at(2, 0, 0)), [2]);
 }
 

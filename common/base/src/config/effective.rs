@@ -113,7 +113,7 @@ impl EffectiveFlags {
 pub(super) fn is_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     !name.ends_with("file")
-        && ["pass", "secret", "token", "authkey"]
+        && ["pass", "secret", "token", "authkey", ".headers"]
             .iter()
             .any(|word| name.contains(word))
 }

@@ -47,9 +47,10 @@ const FLAG_PREREQUISITES: [(&[&str], &[&str]); 10] = [
     ),
     (
         &[
+            "notifier.bearerToken",
+            "notifier.bearerTokenFile",
             "notifier.externalUrl",
-            "notifier.interval",
-            "notifier.labels",
+            "notifier.headers",
             "notifier.tenants",
         ],
         &["notifier.url"],

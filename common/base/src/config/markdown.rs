@@ -84,7 +84,7 @@ fn format_default(arg: &Arg) -> String {
         .collect();
     match values.join(",") {
         empty if empty.is_empty() => String::new(),
-        value => format!("`{value}`"),
+        value => format!("`{}`", value.replace('|', "\\|")),
     }
 }
 

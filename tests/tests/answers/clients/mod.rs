@@ -68,6 +68,7 @@ const ROUTES_COVERED_ELSEWHERE: &[(&str, &[&str])] = &[
         "clients of VictoriaTraces, in `programs::victoriatraces`",
         &["/select/buildinfo", "/select/tenant_ids"],
     ),
+    ("`vtctl preview-alerts`", &["/select/alerts/preview"]),
     ("operators", &["/internal/queries", "/internal/queries/end"]),
     (
         "`vtctl export`, whose files DuckDB reads in `tests/e2e`",

@@ -6,8 +6,8 @@ command line through an environment variable. */}}
 {{- printf "FLAG_%s_%d" (regexReplaceAll "[^A-Za-z0-9]" .flag "_" | upper) (int .index) -}}
 {{- end -}}
 
-{{/* A component's flag values that are URLs with user info or a secret parameter, by variable, as JSON. A value that refers to a
-variable stays in the spec, because Kubernetes would not expand it in a Secret. */}}
+{{/* A component's flag values that are tokens, headers, or URLs with user info or a secret parameter, by variable, as JSON. A value
+that refers to a variable stays in the spec, because Kubernetes would not expand it in a Secret. */}}
 {{- define "vt.credentials" -}}
 {{- $flags := include "vt.secretFlags" . | fromJson -}}
 {{- range $name, $value := include "vt.extraArgs" . | fromJson }}{{ $_ := set $flags $name $value }}{{ end -}}
@@ -15,7 +15,9 @@ variable stays in the spec, because Kubernetes would not expand it in a Secret. 
 {{- range $name, $values := $flags -}}
 {{- range $index, $value := ternary $values (list $values) (kindIs "slice" $values) -}}
 {{- $text := toString $value -}}
-{{- if and (regexMatch "(?i)://([^/?#]*@|.*[?&][^=&]*(pass|secret|token|key|sig)[^=&]*=)" $text) (not (contains "$(" $text)) -}}
+{{- $isSecretFlag := and $value (has $name (list "notifier.bearerToken" "notifier.headers")) -}}
+{{- $isSecretUrl := regexMatch "(?i)://([^/?#]*@|.*[?&][^=&]*(pass|secret|token|key|sig)[^=&]*=)" $text -}}
+{{- if and (or $isSecretFlag $isSecretUrl) (not (contains "$(" $text)) -}}
 {{- /* In an argument, Kubernetes reads $$ as $. */ -}}
 {{- $_ := set $found (include "vt.credentials.variable" (dict "flag" $name "index" $index)) (replace "$$" "$" $text) -}}
 {{- end -}}

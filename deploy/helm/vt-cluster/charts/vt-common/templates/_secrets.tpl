@@ -10,6 +10,7 @@
 {{- $_ := set $secrets "operator" .root.Values.auth.operatorSecretName -}}
 {{- end -}}
 {{- if has .name (list "server" "vtselect") -}}
+{{- $_ := set $secrets "notifier-token" .root.Values.notifier.bearerTokenSecretName -}}
 {{- range $index, $provider := .root.Values.auth.providers -}}
 {{- $_ := set $secrets (printf "client-secret-%d" $index) ($provider.clientSecretRef).name -}}
 {{- end -}}
@@ -65,6 +66,7 @@ the cluster components that have the flag. */}}
 {{- range $name, $value := pick .root.Values.usage "gigabytePrice" "bucketGigabytePrice" "currency" }}{{ with $value }}{{ $_ := set $flags (printf "usage.%s" $name) . }}{{ end }}{{ end -}}
 {{- $notifier := .root.Values.notifier -}}
 {{- with $notifier.urls }}{{ $_ := set $flags "notifier.url" (join "," .) }}{{ end -}}
+{{- if get $secrets "notifier-token" }}{{ $_ := set $flags "notifier.bearerTokenFile" "/etc/vt/notifier-token/token" }}{{ end -}}
 {{- with default (and $notifier.urls .root.Values.auth.publicUrl) $notifier.externalUrl }}{{ $_ := set $flags "notifier.externalUrl" . }}{{ end -}}
 {{- end -}}
 {{- if has .name (list "server" "vtstorage") -}}
