@@ -48,8 +48,8 @@ const MAX_IMPACTED_CALLERS: usize = 40;
 /// spans in total.
 const TRACES_PER_CANDIDATE: usize = 10;
 const TRACES_PER_SERVICE: usize = 3;
-const MAX_SPANS_PER_TRACE: u64 = 5_000;
-const MAX_LOADED_SPANS: usize = 50_000;
+pub(super) const MAX_SPANS_PER_TRACE: u64 = 5_000;
+pub(super) const MAX_LOADED_SPANS: usize = 50_000;
 /// The checks that rollups cannot answer read a [`SpanSample`] of about this many spans, from windows of this size.
 const MAX_SAMPLED_SPANS: f64 = 500_000.0;
 const MAX_WINDOW_SPANS: f64 = 400_000.0;

@@ -9,7 +9,7 @@ use std::iter::Sum;
 use std::ops::{Add, AddAssign, Range, Sub};
 
 /// Minimum number of spans, and of non-empty steps, before a change. With less data there is no baseline.
-const MIN_BASELINE_SPANS: f64 = 20.0;
+pub(super) const MIN_BASELINE_SPANS: f64 = 20.0;
 const MIN_BASELINE_STEPS: usize = 5;
 /// Adjacent onsets are nearly the same test, so all onsets of a series count as this many independent tests.
 const INDEPENDENT_ONSETS: f64 = 10.0;

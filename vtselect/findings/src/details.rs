@@ -108,26 +108,40 @@ pub(super) fn resolve_suspected_peer(
     if !is_address || finding.peer.as_deref() != Some(&finding.suspect) {
         return Ok(());
     }
-    let is_call_to_peer = SpanFilter::text_equals(DerivedField::Peer.column(), &finding.suspect);
-    let filter = finding.operation.filter().and(!failed()).and(is_call_to_peer);
     // The step before the onset may already be affected.
     let end = finding.since.saturating_sub(Duration::from_secs(60));
     let range = TimeRange::new(end.saturating_sub(EARLIER_PERIOD), end);
+    if let Some(callee) = find_earlier_callee(reader, &finding.operation, &finding.suspect, range)? {
+        finding.suspect = callee.service_name().into();
+    }
+    Ok(())
+}
+
+/// Returns a span of the service that answered the last successful calls to `peer` in `range`.
+pub(super) fn find_earlier_callee(
+    reader: &AnalysisReader<'_>,
+    call: &SpanOperation,
+    peer: &str,
+    range: TimeRange,
+) -> Result<Option<Span>, QueryError> {
+    let is_call_to_peer = SpanFilter::text_equals(DerivedField::Peer.column(), peer);
+    let filter = call.filter().and(!failed()).and(is_call_to_peer);
     let found = match reader.search(range, filter, TraceOrder::Newest, EARLIER_TRACES) {
         // Storage nodes of earlier releases do not know derived fields.
-        Err(QueryError::Invalid(_)) => return Ok(()),
+        Err(QueryError::Invalid(_)) => return Ok(None),
         found => found?,
     };
     let ids = id_filter(SpanField::TraceId, found.iter().map(|found| found.example.trace));
-    let spans = reader.spans(TimeRange::ALL, ids, MAX_EARLIER_SPANS)?;
+    let spans = reader.unfiltered().spans(TimeRange::ALL, ids, MAX_EARLIER_SPANS)?;
     let traces = ExampleTraces::new(&spans);
     let is_found = |span: &&Span| found.iter().any(|found| found.example.span == span.span_id);
     let calls: Vec<&Span> = spans.iter().filter(is_found).collect();
     let callee = |call| Some(traces.callee_span(call)?.service_name().into_owned());
-    if let Some(service) = dominant_value(&calls, callee) {
-        finding.suspect = service.into();
-    }
-    Ok(())
+    let service = dominant_value(&calls, callee);
+    let mut answers = calls.iter().filter_map(|call| traces.callee_span(call));
+    Ok(answers
+        .find(|answer| service.as_deref() == Some(&answer.service_name()))
+        .cloned())
 }
 
 /// Returns the value that more than two thirds of the spans have, if there is one.

@@ -15,7 +15,7 @@ use std::ops::Range;
 /// Accepted probability of a false alarm in one check of many series.
 const FALSE_ALARM_RATE: f64 = 0.005;
 /// The proportion of affected spans must rise by this odds ratio, and by this fraction of all spans.
-const MIN_ODDS_RATIO: f64 = 3.0;
+pub(super) const MIN_ODDS_RATIO: f64 = 3.0;
 const MIN_ADDED_FRACTION: f64 = 0.005;
 /// The values of the affected spans must rise by this factor. Smaller increases occur with normal daily load.
 const MIN_INCREASE_FACTOR: f64 = 2.0;

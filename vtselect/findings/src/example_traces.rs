@@ -52,7 +52,7 @@ impl<'s> ExampleTraces<'s> {
         self.children.get(&(trace, parent)).map_or(&[], Vec::as_slice)
     }
 
-    fn parent_of(&self, span: &Span) -> Option<&'s Span> {
+    pub(super) fn parent_of(&self, span: &Span) -> Option<&'s Span> {
         self.spans.get(&(span.trace_id, span.parent_span_id?))?.first().copied()
     }
 
@@ -109,9 +109,12 @@ impl<'s> ExampleTraces<'s> {
             SpanKind::CLIENT => children.iter().any(|child| is_own(child) || is_own(span)),
             _ => is_own(span),
         };
-        if !is_attributed {
-            return 0.0;
-        }
+        if is_attributed { self.self_time(span) } else { 0.0 }
+    }
+
+    /// Returns the nanoseconds in which a span waits for no other one.
+    pub(super) fn self_time(&self, span: &Span) -> f64 {
+        let children = self.children_of(span.trace_id, span.span_id);
         let waited_for = children.iter().copied().chain(self.awaited_siblings(span));
         let waited: f64 = waited_for.map(|other| other.duration_nanos() as f64).sum();
         (span.duration_nanos() as f64 - waited).max(0.0)

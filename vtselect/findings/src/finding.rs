@@ -117,17 +117,25 @@ impl AnomalyFinding {
         steps: TimeSteps,
     ) -> Self {
         Self {
+            until: change.has_ended.then(|| steps.start(change.steps.end)),
+            affected: change.during,
+            ..Self::ongoing(operation, symptom, steps.start(change.steps.start))
+        }
+    }
+
+    pub(super) fn ongoing(operation: SpanOperation, symptom: AnomalySymptom, since: UnixNanos) -> Self {
+        Self {
             summary: String::new(),
             suspect: operation.service.clone(),
             operation,
             symptom,
             subgroup: None,
-            since: steps.start(change.steps.start),
-            until: change.has_ended.then(|| steps.start(change.steps.end)),
+            since,
+            until: None,
             current: 0.0,
             baseline: 0.0,
             threshold: 0,
-            affected: change.during,
+            affected: Proportion::default(),
             is_confirmed: true,
             peer: None,
             message: None,

@@ -5,6 +5,7 @@
 //! | Analysis | Modules |
 //! |---|---|
 //! | Anomalies and their onset | `anomalies` |
+//! | The incidents that deserve a notification, per `environment` | `incidents` |
 //! | New versions and new errors | `versions`, `errors` |
 //! | Whether a new version is worse than the previous one | `verdict` |
 //! | How the traces of selected spans differ from others | `trace_comparison`, `trace_sample` |
@@ -33,6 +34,7 @@ mod change_point;
 mod correlations;
 mod details;
 mod detector;
+mod environment;
 mod errors;
 mod event_comparison;
 mod example_traces;
@@ -43,6 +45,7 @@ mod frequent_fields;
 mod grouping;
 mod impact;
 mod incident_values;
+mod incidents;
 mod minor_slowdowns;
 mod neighborhood;
 mod operation;
@@ -83,6 +86,7 @@ pub use change_point::Proportion;
 pub use errors::{ErrorGroup, ErrorSummary, ErrorSummaryQuery, summarize_errors};
 pub use event_comparison::{compare_event_names, is_compared_event_field};
 pub use finding::{AnomalyFinding, AnomalySymptom, CallCountIncrease, CorrelatedValues, FieldValuePair, MissingCall};
+pub use incidents::{INCIDENT_HISTORY, Incident, IncidentTracker, PagingPolicy, Severity};
 pub use neighborhood::service_graph_neighborhood;
 pub use operation::SpanOperation;
 pub use reader::{AnalysisReader, ExampleSpan};

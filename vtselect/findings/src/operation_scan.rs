@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 /// If a service has this many names of one kind that have fewer spans than this, the names probably contain ids.
 const MIN_RARE_NAMES: usize = 20;
-const RARE_NAME_SPANS: f64 = 20.0;
+pub(super) const RARE_NAME_SPANS: f64 = 20.0;
 
 /// Returns the time series of each operation with spans that match `filter`, sorted by operation.
 pub(super) fn scan_operations(

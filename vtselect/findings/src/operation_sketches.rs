@@ -2,6 +2,7 @@
 //! number of spans. Rollups have no sums per range of durations, so these are derived from quantile sketches.
 
 use super::SpanOperation;
+use super::environment::is_environment_column;
 use super::reader::{AnalysisReader, count, failed, field_function, group_number};
 use super::time_series::{HistogramCell, OperationSeries, bucket_power};
 use super::time_steps::TimeSteps;
@@ -49,7 +50,9 @@ pub(super) fn read_operation_sketches(
 fn selects_whole_operations(filter: &SpanFilter) -> bool {
     let keys = SpanOperation::group_keys();
     let mut are_keys = true;
-    filter.for_each_column(&mut |column| are_keys &= keys.iter().any(|key| key.column == *column));
+    filter.for_each_column(&mut |column| {
+        are_keys &= is_environment_column(column) || keys.iter().any(|key| key.column == *column)
+    });
     are_keys
 }
 

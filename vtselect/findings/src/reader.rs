@@ -55,6 +55,12 @@ impl AnalysisReader<'_> {
         Self { filter, ..*self }
     }
 
+    /// Returns a copy that reads only those of its spans that match `filter`.
+    pub(super) fn restricted(&self, filter: SpanFilter) -> Self {
+        let filter = self.filter.clone().and(filter);
+        Self { filter, ..*self }
+    }
+
     /// Adds a caveat for a limit that has cut the analysis or its result.
     pub(super) fn report_limit(&self, message: &str) {
         self.context.caveats().add(CaveatReason::LimitReached, message);

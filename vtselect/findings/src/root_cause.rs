@@ -84,7 +84,7 @@ pub(super) fn service_explains(service: &str, candidate: &AnomalyCandidate, trac
     explained.count() as f64 > MIN_EXPLAINED_FRACTION * candidate.added_share() * examples.len() as f64
 }
 
-fn may_have_timed_out(span: &Span) -> bool {
+pub(super) fn may_have_timed_out(span: &Span) -> bool {
     span.duration_nanos() >= MIN_TIMEOUT_NANOS
 }
 

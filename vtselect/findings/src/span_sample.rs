@@ -166,8 +166,7 @@ impl SpanSample {
 
     /// Returns a reader of the sampled spans.
     pub(super) fn restrict<'a>(&self, reader: &AnalysisReader<'a>) -> AnalysisReader<'a> {
-        let filter = reader.filter.clone().and(self.filter());
-        AnalysisReader { filter, ..*reader }
+        reader.restricted(self.filter())
     }
 
     /// Scales the counts of a candidate that was found in this sample up to all spans.

@@ -132,9 +132,12 @@ impl OperationSeries {
 }
 
 /// Returns the number of spans of all operations in each step.
-pub(super) fn spans_per_step(all_series: &[OperationSeries], steps: TimeSteps) -> Vec<f64> {
+pub(super) fn spans_per_step<'s>(
+    all_series: impl IntoIterator<Item = &'s OperationSeries>,
+    steps: TimeSteps,
+) -> Vec<f64> {
     let mut counts = vec![0.0; steps.count()];
-    for cell in all_series.iter().flat_map(|series| &series.cells) {
+    for cell in all_series.into_iter().flat_map(|series| &series.cells) {
         if let Some(count) = counts.get_mut(cell.step) {
             *count += cell.count;
         }

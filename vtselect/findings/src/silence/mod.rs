@@ -9,12 +9,14 @@ mod receivers;
 mod senders;
 mod tenant;
 
+pub(super) use receivers::EXPORT_DELAY;
+
 use crate::detector::{AnomalyCandidate, required_evidence_for};
+use crate::environment::environment_conditions;
 use crate::reader::AnalysisReader;
 use crate::time_series::OperationSeries;
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
-use common_plan::query::SpanFilter;
 
 /// Returns the ongoing silences at the end of `report_range`. `all_series` are its recent one-minute series.
 pub(super) fn find_silence(
@@ -22,13 +24,21 @@ pub(super) fn find_silence(
     all_series: &[OperationSeries],
     report_range: TimeRange,
 ) -> Result<Vec<AnomalyCandidate>, QueryError> {
-    if reader.filter == SpanFilter::All
+    if reader.filter == environment_conditions(&reader.filter)
         && let Some(candidate) = tenant::find_silent_tenant(reader, all_series, report_range)?
     {
         return Ok(vec![candidate]);
     }
-    // The filter selects the operations of interest. Whether they are silent depends on all spans.
-    let reader = reader.unfiltered();
+    find_silent_receivers(reader, all_series)
+}
+
+/// Returns the consumers and servers that have stopped. The impact of each is the number of spans that it lacks per minute.
+pub(super) fn find_silent_receivers(
+    reader: &AnalysisReader<'_>,
+    all_series: &[OperationSeries],
+) -> Result<Vec<AnomalyCandidate>, QueryError> {
+    // The filter selects the operations of interest. Whether they are silent depends on all spans of their environment.
+    let reader = reader.unfiltered().restricted(environment_conditions(&reader.filter));
     let required_evidence = required_evidence_for(all_series.len());
     let mut candidates: Vec<AnomalyCandidate> = Vec::new();
     for receiver in receivers::find_stopped_receivers(all_series) {

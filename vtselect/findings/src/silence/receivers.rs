@@ -5,8 +5,10 @@ use super::period::{SilentPeriod, minutes_in};
 use super::senders::{Delivery, Senders, read_deliveries};
 use crate::detector::AnomalyCandidate;
 use crate::operation::kind_filter;
+use crate::operation_scan::{aggregate_histograms, read_cell};
 use crate::reader::{AnalysisReader, count, failed, group_number};
 use crate::time_series::OperationSeries;
+use crate::time_steps::TimeSteps;
 use crate::{AnomalyFinding, AnomalySymptom, Proportion, SpanOperation};
 use common_model::span::SpanKind;
 use common_model::time::{TimeRange, UnixNanos};
@@ -18,7 +20,7 @@ use std::time::Duration;
 /// Maximum number of stopped operations that are examined. Those with the most traffic are kept.
 const MAX_EXAMINED_OPERATIONS: usize = 12;
 /// Spans may arrive this long after their end, because exporters and collectors send batches.
-const EXPORT_DELAY: Duration = Duration::from_secs(45);
+pub(crate) const EXPORT_DELAY: Duration = Duration::from_secs(45);
 /// Spans are exported when they end, so this quantile of their durations adds to the delay.
 const DURATION_QUANTILE: f64 = 0.9;
 /// Messages or calls must have lacked their receiver for this long.
@@ -82,9 +84,7 @@ impl StoppedReceiver {
         {
             return None;
         }
-        let busiest = parts.iter().max_by(|a, b| a.span_count().total_cmp(&b.span_count()))?;
-        let duration = Duration::from_nanos(busiest.estimate_quantile(|_| true, DURATION_QUANTILE) as u64);
-        let settled_until = period.range().end.saturating_sub(EXPORT_DELAY + duration);
+        let settled_until = period.range().end.saturating_sub(EXPORT_DELAY);
         (settled_until > period.range().start).then_some(Self {
             operation,
             period,
@@ -106,20 +106,21 @@ impl StoppedReceiver {
         if count_failures(reader, self.period.range(), self.operation.filter())?.total > 0.0 {
             return Ok(None);
         }
-        if !self.is_anything_sent(reader)? {
+        if !self.is_anything_sent(&reader.unfiltered())? {
             return Ok(None);
         }
         let since = self.period.read_onset(reader, self.operation.filter())?;
-        let mut recent = self.window_until(self.settled_until);
+        let usual = self.window_until(self.period.last_usual_time());
+        let mut recent = self.window_until(self.settled_until.saturating_sub(self.read_duration(reader, usual)?));
         recent.start = recent.start.max(since);
         if minutes_in(recent) < MIN_SILENT_MINUTES {
             return Ok(None);
         }
         let history = self.period.steps.full_range();
-        let usual = self.window_until(self.period.last_usual_time());
         let Some(senders) = Senders::read(reader, &self.operation, usual, history)? else {
             return Ok(None);
         };
+        let reader = &reader.unfiltered();
         let failures = count_failures(reader, recent, senders.filter())?;
         if failures.total <= 0.0
             || failures.fraction() > MAX_FAILED_FRACTION
@@ -177,6 +178,16 @@ impl StoppedReceiver {
         let middle = UnixNanos(start.0.midpoint(self.settled_until.0));
         let is_sent = SpanFilter::any([SpanKind::CLIENT, SpanKind::PRODUCER].map(kind_filter).into());
         Ok(count_failures(reader, TimeRange::new(middle, end), is_sent)?.total > 0.0)
+    }
+
+    fn read_duration(&self, reader: &AnalysisReader<'_>, range: TimeRange) -> Result<Duration, QueryError> {
+        let steps = TimeSteps::in_whole_minutes(range, 1);
+        let groups = aggregate_histograms(reader, steps, &self.operation.filter(), Vec::new())?;
+        let cells = (0..groups.len()).map(|group| read_cell(&groups, group, steps));
+        let series = OperationSeries::new(self.operation.clone(), steps, cells.collect());
+        Ok(Duration::from_nanos(
+            series.estimate_quantile(|_| true, DURATION_QUANTILE) as u64,
+        ))
     }
 
     fn window_until(&self, end: UnixNanos) -> TimeRange {

@@ -1,6 +1,7 @@
 //! Looks up in a few traces who sends messages or calls to an operation, and who receives them.
 
 use crate::SpanOperation;
+use crate::environment::{environment_filter, environment_of};
 use crate::operation::kind_filter;
 use crate::reader::{AnalysisReader, ExampleSpan, id_filter};
 use common_model::ids::{SpanId, TraceId};
@@ -12,6 +13,7 @@ use common_plan::query::graph::message_links;
 use common_plan::query::{Column, LinkField, Predicate, SpanField, SpanFilter, TextMatch, TraceOrder};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Number of traces in each sample.
@@ -29,6 +31,8 @@ pub(super) struct Senders {
     pub(super) operations: Vec<(SpanOperation, Option<String>)>,
     /// The start of the oldest of the spans from which they were learned
     pub(super) oldest_start: UnixNanos,
+    /// They need not be in the receiver's environment: one side may not name any
+    environments: BTreeSet<Arc<str>>,
 }
 
 /// A message or call, with the operations that received it.
@@ -49,7 +53,7 @@ impl Senders {
         let ids = found.iter().map(|found| (found.example.trace, found.example.span));
         let received = read_spans(reader, range, SpanField::SpanId, ids)?;
         let ids = received.iter().flat_map(|span| sources(span).take(MAX_LINKS_PER_SPAN));
-        let mut sent = read_spans(reader, history, SpanField::SpanId, ids)?;
+        let mut sent = read_spans(&reader.unfiltered(), history, SpanField::SpanId, ids)?;
         // A client span of the same service fetches messages. Spans of other kinds do not prove that a call was made.
         sent.retain(|span| {
             span.kind == SpanKind::PRODUCER || span.kind == SpanKind::CLIENT && span.service_name() != *receiver.service
@@ -67,6 +71,7 @@ impl Senders {
         Ok(oldest_start.map(|oldest_start| Self {
             operations,
             oldest_start,
+            environments: sent.iter().map(environment_of).collect(),
         }))
     }
 
@@ -78,7 +83,8 @@ impl Senders {
             }
             None => operation.filter(),
         });
-        SpanFilter::any(filters.collect())
+        let environments = self.environments.iter().map(|name| environment_filter(name));
+        SpanFilter::any(filters.collect()).and(SpanFilter::any(environments.collect()))
     }
 }
 

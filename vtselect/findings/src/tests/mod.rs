@@ -30,7 +30,7 @@ use common_plan::contract::{PlanOptions, QueryContext, QueryError};
 use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
 use std::time::Duration;
 
-fn with_reader<T>(spans: &[Span], find: impl FnOnce(&AnalysisReader<'_>) -> Result<T, QueryError>) -> T {
+pub(crate) fn with_reader<T>(spans: &[Span], find: impl FnOnce(&AnalysisReader<'_>) -> Result<T, QueryError>) -> T {
     let context = QueryContext::new(Duration::from_secs(3600), 1 << 30).with_options(PlanOptions {
         sampling: Some(Default::default()),
         ..PlanOptions::default()

@@ -1,0 +1,134 @@
+//! Applies the rule of `severity` to all windows and criteria of one operation, and rules out sampling noise and
+//! scheduled jobs.
+
+use super::baseline::Baseline;
+use super::outcomes::OutcomeTable;
+use super::recurrence::{SCHEDULE_TOLERANCE, is_recurring};
+use super::requests::request_filter;
+use super::severity::{HarmCriterion, Severity, WINDOW_PARTS};
+use super::{Evaluation, MINUTE, steps_between};
+use crate::detector::MIN_ODDS_RATIO;
+use crate::reader::{failed, longer_than};
+use crate::{AnomalySymptom, Proportion, SpanOperation};
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::QueryError;
+use common_plan::query::SpanFilter;
+use std::cmp::Reverse;
+use std::time::Duration;
+
+/// The recent outcomes of one operation.
+pub(super) struct RecentOutcomes<'a> {
+    pub(super) operation: &'a SpanOperation,
+    pub(super) symptom: AnomalySymptom,
+    pub(super) latest: &'a OutcomeTable,
+    pub(super) minutes: &'a OutcomeTable,
+}
+
+/// A window in which an operation is harmed.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Assessment {
+    pub(super) severity: Severity,
+    pub(super) criterion: HarmCriterion,
+    pub(super) range: TimeRange,
+    /// The nominal length of the window
+    pub(super) minutes: usize,
+    pub(super) requests: Proportion,
+    pub(super) since: UnixNanos,
+}
+
+impl RecentOutcomes<'_> {
+    /// Returns the shortest window of the highest severity. A severity up to `confirmed` costs no query.
+    pub(super) fn assess(
+        &self,
+        evaluation: &Evaluation<'_>,
+        baseline: &Baseline,
+        confirmed: Option<Severity>,
+    ) -> Result<Option<Assessment>, QueryError> {
+        let worst = self.harmed_windows(baseline, 1.0).first().copied();
+        let Some(worst) = worst.filter(|worst| Some(worst.severity) > confirmed) else {
+            return Ok(worst);
+        };
+        let range = self.minutes.steps.full_range();
+        let [harmed, others] =
+            evaluation
+                .reader
+                .mean_weights(range, &self.operation.filter(), &self.harmed_filter(&worst))?;
+        for window in self.harmed_windows(baseline, harmed.max(others)) {
+            if Some(window.severity) <= confirmed || !self.is_usual(evaluation, &window)? {
+                return Ok(Some(window));
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) fn has_recovered(&self, from: &Assessment) -> bool {
+        let minutes = self.minutes.harmed(self.operation, from.criterion.threshold);
+        from.criterion.has_recovered(&minutes, from.requests)
+    }
+
+    pub(super) fn harmed_filter(&self, window: &Assessment) -> SpanFilter {
+        request_filter().and(match (self.symptom, window.criterion.threshold) {
+            (AnomalySymptom::Slower, Some(nanos)) => longer_than(nanos as u64).and(!failed()),
+            (AnomalySymptom::Failing, _) => failed(),
+            _ => SpanFilter::All,
+        })
+    }
+
+    /// Returns the windows with a severity, worst and then shortest first. Each stored span represents `span_weight` requests.
+    fn harmed_windows(&self, baseline: &Baseline, span_weight: f64) -> Vec<Assessment> {
+        let mut windows = Vec::new();
+        for (criterion, earlier_onset) in &baseline.criteria {
+            let by_minute = self.minutes.harmed(self.operation, criterion.threshold);
+            for table in [self.latest, self.minutes] {
+                let series = table.harmed(self.operation, criterion.threshold);
+                let stored = Vec::from_iter(series.iter().map(|step| step.unweighted(span_weight)));
+                let lengths = std::iter::successors(Some(WINDOW_PARTS), |length| Some(2 * length));
+                for length in lengths.take_while(|length| *length <= series.len()) {
+                    let steps = series.len() - length..series.len();
+                    let minutes = Duration::from_nanos(table.steps.length() * length as u64).div_duration_f64(MINUTE);
+                    let Some(severity) = criterion.severity(&stored[steps.clone()], minutes) else {
+                        continue;
+                    };
+                    let range = table.steps.range(&steps);
+                    let requests = series[steps].iter().copied().sum();
+                    let onset = criterion
+                        .onset(&by_minute, requests)
+                        .map(|step| self.minutes.steps.start(step));
+                    windows.push(Assessment {
+                        severity,
+                        criterion: *criterion,
+                        range,
+                        minutes: minutes as usize,
+                        requests,
+                        since: onset.or(*earlier_onset).unwrap_or(range.start),
+                    });
+                }
+            }
+        }
+        windows.retain(|window| !self.has_recovered(window));
+        windows.sort_by_key(|window| (Reverse(window.severity), window.minutes));
+        windows
+    }
+
+    /// True if about as many requests are harmed at this time of every hour, day or week. Failures need more
+    /// occurrences than delays, and an outage is never usual.
+    fn is_usual(&self, evaluation: &Evaluation<'_>, window: &Assessment) -> Result<bool, QueryError> {
+        if window.severity == Severity::Outage {
+            return Ok(false);
+        }
+        let criterion = &window.criterion;
+        let min_occurrences = if self.symptom == AnomalySymptom::Failing { 2 } else { 1 };
+        is_recurring(evaluation, window.since, min_occurrences, |ago| {
+            let start = window.range.start.saturating_sub(ago + SCHEDULE_TOLERANCE);
+            let steps = steps_between(start, evaluation.end.saturating_sub(ago - SCHEDULE_TOLERANCE), MINUTE);
+            let table = OutcomeTable::read_operation(evaluation, self.symptom, self.operation, steps)?;
+            let is_comparable = |minutes: &[Proportion]| {
+                let earlier = minutes.iter().copied().sum();
+                criterion.is_harmful(earlier, 0.0)
+                    && MIN_ODDS_RATIO * criterion.added_requests(earlier) >= criterion.added_requests(window.requests)
+            };
+            let series = table.harmed(self.operation, criterion.threshold);
+            Ok((!table.operations.is_empty()).then(|| series.windows(window.minutes).any(is_comparable)))
+        })
+    }
+}

@@ -1,0 +1,93 @@
+//! Selects and counts requests: the spans that serve a call or a message, or start a trace.
+
+use crate::SpanOperation;
+use crate::operation::kind_filter;
+use crate::reader::{AnalysisReader, count, group_number};
+use crate::time_series::{HistogramCell, OperationSeries, spans_per_step};
+use crate::time_steps::TimeSteps;
+use common_model::span::SpanKind;
+use common_plan::contract::QueryError;
+use common_plan::query::{AggregateFunction, AggregateGroups, SpanFilter};
+use std::collections::BTreeMap;
+
+/// The last word in the name of a probe or a scrape.
+const HEALTH_CHECK_WORDS: [&str; 13] = [
+    "health",
+    "healthz",
+    "healthcheck",
+    "healthy",
+    "ready",
+    "readyz",
+    "readiness",
+    "live",
+    "livez",
+    "liveness",
+    "ping",
+    "metrics",
+    "prometheus",
+];
+
+pub(super) fn request_filter() -> SpanFilter {
+    let [server, consumer] = [SpanKind::SERVER, SpanKind::CONSUMER].map(kind_filter);
+    SpanFilter::any(vec![server, consumer, SpanFilter::without_parent()])
+}
+
+/// True if no user is behind the requests with this span name.
+pub(super) fn is_health_check(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    // The suffix is that of gRPC's `Health/Check`.
+    let mut words = name
+        .rsplit(|c: char| !c.is_alphanumeric())
+        .filter(|word| !["", "check"].contains(word));
+    words.next().is_some_and(|word| HEALTH_CHECK_WORDS.contains(&word))
+}
+
+/// Groups requests by step and operation.
+pub(super) fn aggregate_requests(
+    reader: &AnalysisReader<'_>,
+    steps: TimeSteps,
+    functions: &[AggregateFunction],
+) -> Result<AggregateGroups, QueryError> {
+    let mut by = Vec::from_iter(std::iter::once(steps.group_key()).chain(SpanOperation::group_keys()));
+    let aggregate = |by| reader.aggregate(steps.full_range(), request_filter(), by, functions.to_vec());
+    match aggregate(by.clone()) {
+        // Span names that contain ids produce too many groups, so retry without the name.
+        Err(QueryError::OverBudget { .. }) => {
+            by.pop();
+            aggregate(by)
+        }
+        groups => groups,
+    }
+}
+
+/// Returns the number of requests per operation and step. The series have no durations, and no span is in two of them.
+pub(super) fn count_requests(
+    reader: &AnalysisReader<'_>,
+    steps: TimeSteps,
+) -> Result<Vec<OperationSeries>, QueryError> {
+    let groups = aggregate_requests(reader, steps, &[count(None)])?;
+    let mut cells: BTreeMap<SpanOperation, Vec<HistogramCell>> = BTreeMap::new();
+    for group in 0..groups.len() {
+        let mut key = groups.key(group);
+        let cell = HistogramCell::uniform(steps.index_of_key(key.next()), 0.0, group_number(&groups, 0, group));
+        cells
+            .entry(SpanOperation::from_group_key(&mut key))
+            .or_default()
+            .push(cell);
+    }
+    let to_series = |(operation, cells)| OperationSeries::new(operation, steps, cells);
+    Ok(cells.into_iter().map(to_series).collect())
+}
+
+/// Returns the requests per step of an operation, or of all operations, without health checks.
+pub(super) fn user_requests(
+    all_series: &[OperationSeries],
+    steps: TimeSteps,
+    operation: Option<&SpanOperation>,
+) -> Vec<f64> {
+    let is_selected = |series: &&OperationSeries| {
+        operation.is_none_or(|operation| operation.intersects(&series.operation))
+            && !series.operation.name.as_deref().is_some_and(is_health_check)
+    };
+    spans_per_step(all_series.iter().filter(is_selected), steps)
+}
