@@ -76,15 +76,20 @@ async fn subtracting_a_run_also_removes_its_lossy_copies() {
 }
 
 #[tokio::test]
-async fn subtracting_a_run_keeps_a_failure_that_only_it_has() {
+async fn subtracting_a_run_keeps_failures_and_other_finished_spans() {
     let fixture = BucketFixture::new();
     let bucket = fixture.open_directory_bucket();
     let mut runs = Vec::new();
-    for (generation, status_code) in [(1, StatusCode::ERROR), (2, StatusCode::OK)] {
+    for (generation, status_code, seconds) in [
+        (1, StatusCode::ERROR, 40),
+        (2, StatusCode::OK, 40),
+        (3, StatusCode::OK, 90),
+    ] {
         let span = Span {
             trace_id: trace_id(0),
             span_id: common_model::ids::SpanId([1; 8]),
             start: TODAY.start(),
+            end: TODAY.start().saturating_add(std::time::Duration::from_secs(seconds)),
             status_code,
             ..Span::default()
         };
@@ -98,8 +103,15 @@ async fn subtracting_a_run_keeps_a_failure_that_only_it_has() {
         runs.push(source.write(&bucket, TODAY, generation).await);
     }
     let (failed, passed) = runs.split_at(1);
-    assert!(bucket.subtract(&failed[0], passed, &writer(3)).await.unwrap().is_some());
-    assert!(bucket.subtract(&passed[0], failed, &writer(3)).await.unwrap().is_none());
+    assert!(bucket.subtract(&failed[0], passed, &writer(4)).await.unwrap().is_some());
+    assert!(bucket.subtract(&passed[0], failed, &writer(4)).await.unwrap().is_none());
+    assert!(
+        bucket
+            .subtract(&runs[2], &runs[..2], &writer(4))
+            .await
+            .unwrap()
+            .is_some()
+    );
 }
 
 #[tokio::test]

@@ -184,11 +184,11 @@ pub(super) fn record_hash(span: &SpanIdentityFields<'_>, identity: &[u8]) -> u64
     xxh3_64_with_seed(identity, span.duration << 1 | u64::from(span.is_downsampled))
 }
 
-/// Returns the identity hash of each row of a batch, in row order. A failed row has another hash, so that it is never
-/// dropped as a copy of a row that has not failed.
+/// Returns the identity hash of each row of a batch, in row order. It includes how the row ended, so that a failed or
+/// finished span is never dropped as a copy of another one.
 pub fn identity_hashes(batch: &SpanBatch) -> Vec<u64> {
     let mut hashes = Vec::with_capacity(batch.rows.len());
-    let mut seeds = batch.rows.iter().map(failure_seed);
+    let mut seeds = batch.rows.iter().map(own_seed);
     let mut identities = SpanIdentityVisitor::new(|_, identity| {
         hashes.push(xxh3_64_with_seed(identity, seeds.next().unwrap_or_default()));
     });
@@ -196,16 +196,43 @@ pub fn identity_hashes(batch: &SpanBatch) -> Vec<u64> {
     hashes
 }
 
-fn failure_seed(row: &SpanRow) -> u64 {
-    u64::from(row.status == StatusCode::ERROR.0)
+/// Durations are compared in milliseconds, because other formats round them.
+fn duration_millis(row: &SpanRow) -> u64 {
+    duration_nanos(row.start, row.end).div_ceil(1_000_000)
+}
+
+fn ending_seed(millis: u64, has_failed: bool) -> u64 {
+    millis << 1 | u64::from(has_failed)
+}
+
+/// A record without a status may be unfinished, so its duration does not identify it.
+fn own_seed(row: &SpanRow) -> u64 {
+    let millis = if row.status == StatusCode::UNSET.0 {
+        0
+    } else {
+        duration_millis(row)
+    };
+    ending_seed(millis, row.status == StatusCode::ERROR.0)
+}
+
+/// Returns the seeds of the records that a row replaces: unfinished ones, and those with about its duration. Only a
+/// failed row replaces failed ones.
+fn replaced_seeds(row: &SpanRow) -> impl Iterator<Item = u64> + use<> {
+    let millis = duration_millis(row);
+    let has_failed = row.status == StatusCode::ERROR.0;
+    [0, millis.saturating_sub(1), millis, millis + 1]
+        .into_iter()
+        .flat_map(move |millis| {
+            std::iter::once(ending_seed(millis, false)).chain(has_failed.then(|| ending_seed(millis, true)))
+        })
 }
 
 /// Calls `visit` with the identity hashes of the records that a row replaces: itself and its copies in a format with
-/// microseconds, also from before it failed.
+/// microseconds, also from before it finished.
 pub fn visit_copy_hashes(batch: &SpanBatch, row: usize, mut visit: impl FnMut(u64)) {
     let Some(span) = batch.rows.get(row) else { return };
     let mut identities = SpanIdentityVisitor::new(|_, identity| {
-        (0..=failure_seed(span)).for_each(|seed| visit(xxh3_64_with_seed(identity, seed)));
+        replaced_seeds(span).for_each(|seed| visit(xxh3_64_with_seed(identity, seed)));
     });
     identities.visit_row(batch, row);
     let name = String::from_utf8_lossy(batch.bytes(span.name));
