@@ -70,7 +70,8 @@ pub enum TraceField {
     NestedLeft,
     /// The span's right bound in the nested set model.
     NestedRight,
-    /// The left bound of the span's parent. It is -1 without a parent id, and 0 if the parent is not in the trace.
+    /// The left bound of the span's parent, or -1 if the parent is not in the trace. Stored retention rules depend on
+    /// this meaning.
     NestedParent,
 }
 

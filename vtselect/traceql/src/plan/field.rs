@@ -1,6 +1,6 @@
 //! Compiles TraceQL field expressions to span filters and span expressions.
 
-use super::roots::{rewrite_orphan_search, simplify_root_test};
+use super::roots::{nested_set_parent, rewrite_orphan_search, root_test};
 use crate::TraceQlType;
 use crate::ast::{FieldExpr, FieldOperator, TraceQlLiteral};
 use crate::attribute::{AttributeName, AttributeScope, IntrinsicField, TraceQlAttribute};
@@ -70,7 +70,7 @@ fn compile_comparison(left: &FieldExpr, op: CompareOp, right: &FieldExpr) -> Spa
                 SpanFilter::None
             }
         }
-        (left, right) => simplify_root_test(SpanFilter::compare(left, op, right)),
+        (left, right) => root_test(&left, op, &right).unwrap_or_else(|| SpanFilter::compare(left, op, right)),
     }
 }
 
@@ -225,7 +225,7 @@ fn compile_intrinsic(intrinsic: IntrinsicField) -> SpanExpr {
         IntrinsicField::TraceDuration => SpanExpr::Trace(TraceField::Duration),
         IntrinsicField::NestedSetLeft => SpanExpr::Trace(TraceField::NestedLeft),
         IntrinsicField::NestedSetRight => SpanExpr::Trace(TraceField::NestedRight),
-        IntrinsicField::NestedSetParent => SpanExpr::Trace(TraceField::NestedParent),
+        IntrinsicField::NestedSetParent => nested_set_parent(),
         IntrinsicField::ChildCount => SpanExpr::Trace(TraceField::Children),
         IntrinsicField::EventName => event(EventField::Name),
         IntrinsicField::EventTime => {

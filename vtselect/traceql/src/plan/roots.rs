@@ -8,18 +8,30 @@ use common_plan::query::{CompareOp, Predicate, SpanExpr, SpanFilter, TraceField}
 
 const NESTED_PARENT: SpanExpr = SpanExpr::Trace(TraceField::NestedParent);
 
-/// Returns the equivalent condition on the parent id if there is one, and otherwise `comparison`.
-pub(super) fn simplify_root_test(comparison: SpanFilter) -> SpanFilter {
-    let SpanFilter::Value(test) = &comparison else {
-        return comparison;
-    };
-    let (SpanExpr::Trace(TraceField::NestedParent), Predicate::Compare(op, AttrValue::Int(bound))) = &**test else {
-        return comparison;
+/// Returns the value of `nestedSetParent`. Storage yields -1 for roots and orphans alike, whereas an orphan has 0 here.
+pub(super) fn nested_set_parent() -> SpanExpr {
+    let is_orphan = (!SpanFilter::without_parent()).and(lacks_stored_parent());
+    SpanExpr::First(vec![
+        SpanExpr::when(is_orphan, SpanExpr::Value(AttrValue::Int(0))),
+        NESTED_PARENT,
+    ])
+}
+
+fn lacks_stored_parent() -> SpanFilter {
+    SpanFilter::value(NESTED_PARENT, Predicate::Compare(CompareOp::Less, AttrValue::Int(0)))
+}
+
+/// Returns the condition on the parent id that is equivalent to a comparison, if there is one.
+pub(super) fn root_test(left: &SpanExpr, op: CompareOp, right: &SpanExpr) -> Option<SpanFilter> {
+    let (op, bound) = match (left, right) {
+        (field, SpanExpr::Value(AttrValue::Int(bound))) if *field == nested_set_parent() => (op, bound),
+        (SpanExpr::Value(AttrValue::Int(bound)), field) if *field == nested_set_parent() => (op.mirrored(), bound),
+        _ => return None,
     };
     match (op, bound) {
-        (CompareOp::Less, 0) | (CompareOp::Equal | CompareOp::AtMost, -1) => SpanFilter::without_parent(),
-        (CompareOp::AtLeast, 0) | (CompareOp::NotEqual | CompareOp::Greater, -1) => !SpanFilter::without_parent(),
-        _ => comparison,
+        (CompareOp::Less, 0) | (CompareOp::Equal | CompareOp::AtMost, -1) => Some(SpanFilter::without_parent()),
+        (CompareOp::AtLeast, 0) | (CompareOp::NotEqual | CompareOp::Greater, -1) => Some(!SpanFilter::without_parent()),
+        _ => None,
     }
 }
 
@@ -34,7 +46,7 @@ pub(super) fn rewrite_orphan_search(conditions: &[FieldExpr], filters: &mut [Spa
         && position(IntrinsicField::ParentId, !SpanFilter::without_parent()).is_some()
         && let Some(filter) = filters.get_mut(index)
     {
-        *filter = SpanFilter::value(NESTED_PARENT, Predicate::Compare(CompareOp::AtMost, AttrValue::Int(0)));
+        *filter = lacks_stored_parent();
     }
 }
 

@@ -166,8 +166,7 @@ impl ColumnAccess for SpanInTrace<'_> {
             TraceField::NestedRight => number(evaluator.nested_sets(span)?.1),
             TraceField::NestedParent => match evaluator.forest().parent(span) {
                 Some(parent) => number(evaluator.nested_sets(parent)?.0),
-                None if evaluator.spans.node(span).parent.is_zero() => Some(AttrValue::Int(-1)),
-                None => number(0),
+                None => Some(AttrValue::Int(-1)),
             },
         }
     }

@@ -270,8 +270,7 @@ impl ColumnAccess for NaiveSpanRef<'_> {
             }
             TraceField::NestedLeft => numbers(*span).0.into(),
             TraceField::NestedRight => numbers(*span).1.into(),
-            TraceField::NestedParent if naive.0[*span].parent_span_id.is_none_or(|id| id.is_zero()) => (-1_i64).into(),
-            TraceField::NestedParent => naive.parent(*span).map_or(0, |parent| numbers(parent).0).into(),
+            TraceField::NestedParent => naive.parent(*span).map_or(-1, |parent| numbers(parent).0).into(),
         })
     }
 }
