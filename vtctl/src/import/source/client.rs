@@ -159,7 +159,14 @@ impl SourceClient {
         };
         let mut response = self.http.get(target.clone()).send().await.map_err(transport_error)?;
         // Another vt has truncated a huge trace. A copy needs all its spans, or an error.
-        if response.headers().contains_key("x-query-warning") {
+        let is_truncated = match response.headers().get("x-query-caveats") {
+            Some(reasons) => reasons
+                .to_str()
+                .is_ok_and(|reasons| reasons.contains("truncated_trace")),
+            // Releases up to 0.5.0 give no reasons.
+            None => response.headers().contains_key("x-query-warning"),
+        };
+        if is_truncated {
             target.query_pairs_mut().append_pair("allow_partial_response", "0");
             response = self.http.get(target).send().await.map_err(transport_error)?;
         }

@@ -97,12 +97,12 @@ impl QuerySession {
             return Ok(());
         };
         keys.apply(&mut recent_calls);
-        let parts = match self.collect(recent_calls, PlanHints::default()).await {
-            Ok(QueryResult::Rows { parts, .. }) => parts,
-            Ok(_) => return Err(QueryError::unexpected()),
-            // The query itself may still fit.
-            Err(QueryError::OverBudget { .. }) => return Ok(()),
-            Err(error) => return Err(error),
+        let QueryPlan {
+            range, filter, shape, ..
+        } = recent_calls;
+        // The result of the query does not depend on this check.
+        let Ok((QueryResult::Rows { parts, .. }, _)) = self.probe(range, filter, shape).await else {
+            return Ok(());
         };
         let compare = move |_: &QueryContext| Ok::<_, QueryError>(repeated_call_warning(&parts));
         if let Some(warning) = self.run_on_pool(compare).await? {

@@ -1,6 +1,7 @@
 //! The entry point for all queries: applies admission control and sets the limits of each request.
 
 use super::admission::{AdmissionPermit, QueryAdmission};
+use super::checks::ResultContents;
 use super::downsampling_client::DownsamplingClient;
 use super::messages::MessageLinkSource;
 use super::{AllowPartial, GigabytePrice, ParamError, QuerySession, ResultKind, parse_allow_partial};
@@ -241,10 +242,13 @@ impl QueryRunner {
         plan: QueryPlan,
         hints: PlanHints,
     ) -> Result<QueryRunOutput, QueryError> {
-        let result = match plan.shape {
-            QueryShape::Search { .. } | QueryShape::Summaries(_) => session.execute_and_explain(plan).await?,
-            _ => session.execute_with_hints(plan, hints).await?,
-        };
+        let search = matches!(plan.shape, QueryShape::Search { .. } | QueryShape::Summaries(_)).then(|| plan.clone());
+        let result = session.execute_with_hints(plan, hints).await?;
+        if let Some(plan) = &search {
+            session
+                .explain_result(plan, ResultContents::from_result(plan, &result))
+                .await;
+        }
         session.mark_completed();
         Ok(QueryRunOutput {
             result,
@@ -315,6 +319,7 @@ impl QueryRunner {
             duplicate_lookup: parking_lot::Mutex::default(),
             downsampling_client: self.downsampling_client.get().cloned(),
             permit: None,
+            is_restricted: false,
             is_completed: AtomicBool::new(false),
         }
     }

@@ -44,6 +44,8 @@ pub struct QuerySession {
     pub(super) duplicate_lookup: Mutex<Option<DuplicateLookup>>,
     pub(super) downsampling_client: Option<Arc<DownsamplingClient>>,
     pub(super) permit: Option<AdmissionPermit>,
+    /// See [`Self::mark_restricted`].
+    pub(super) is_restricted: bool,
     pub(super) is_completed: AtomicBool,
 }
 

@@ -120,9 +120,9 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
             // Storage nodes of an earlier release do not support all details, and addresses may be too many. A query
             // that fails for another reason fails again.
             Err(ExecError::Source(QueryError::Invalid(_) | QueryError::OverBudget { .. })) => {
-let message = "the graph lacks the details of calls: they exceed --search.maxMemoryPerQuery, or a storage \
+                let message = "the graph lacks the details of calls: they exceed --search.maxMemoryPerQuery, or a storage \
                     node does not support them";
-engine.limits().caveats().add(CaveatReason::LimitReached, message);
+                engine.limits().caveats().add(CaveatReason::LimitReached, message);
                 query_edges(engine, query, ServiceGraphQuery::summary())
             }
             result => result,

@@ -45,6 +45,12 @@ impl LogsqlApi {
         if let Some(warning) = request.args.switch_warning() {
             session.caveats().add(CaveatReason::NoEffect, &warning);
         }
+        if ["extra_filters", "extra_stream_filters"]
+            .iter()
+            .any(|name| !request.args.get_all(name).is_empty())
+        {
+            session.mark_restricted();
+        }
         let guard = session.cancel_guard();
         let context = LogsqlRequestContext {
             tenant: request.args.tenant,

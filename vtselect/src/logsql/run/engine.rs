@@ -142,7 +142,8 @@ impl LogsqlEngine {
             planned.add_weights(self.limits().sampling_rules())?;
         }
         // This comes first, because a large response sends its headers before the query ends.
-        if planned.counts_rows() || matches!(planned.source, PipelineSource::Stats(_)) {
+        // A residual filter may exclude the spans that the checks would find.
+        if planned.residual.is_none() && (planned.counts_rows() || matches!(planned.source, PipelineSource::Stats(_))) {
             self.wait(self.session().check_counts(&planned.plan))?;
         }
         // The subqueries of pipes such as `union` inherit this hint, because their rows are counted too.

@@ -35,6 +35,7 @@ async fn a_part_without_effect_is_reported() {
         ((SEARCH.0, "min_duration"), "1s", Some("")),
         ((SEARCH.0, "mode"), "blocks", None),
         (METRICS, "{ } | rate() by (.header)", None),
+        (METRICS, r#"{ span.error.type = "timeout" } | rate()"#, None),
         (ROWS, r#""span_attr:heder":red"#, Some("")),
         (ROWS, r#""span_attr:header":green"#, None),
         (
@@ -79,4 +80,11 @@ async fn counting_sampled_spans_once_is_reported_unless_it_was_requested() {
             "{query}{option}"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_explanation_reveals_nothing_beyond_the_filters_of_a_proxy() {
+    let store = QueriedStore::new(&generate(&mut Random::new(1), Workload::Tidy), 3).await;
+    let params = [("query", r#""span_attr:heder":red"#), ("extra_filters", "name:=absent")];
+    assert!(store.get(&with_range(ROWS.0), &params).await.caveats.is_empty());
 }

@@ -24,6 +24,14 @@ const SAMPLED_TRACES: usize = 20;
 /// The names of TraceQL's intrinsics that are often written as attributes.
 const SPAN_FIELDS: [&str; 5] = ["duration", "name", "status", "statusMessage", "kind"];
 
+const FAILURE_ATTRIBUTES: [&str; 5] = [
+    "error",
+    "error.type",
+    "exception.type",
+    "exception.message",
+    "exception.stacktrace",
+];
+
 /// How much a result contains. That of a merged result is the maximum of its parts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ResultContents {
@@ -65,11 +73,16 @@ impl ResultContents {
 }
 
 impl QuerySession {
+    /// States that a proxy may have added filters to hide spans from the caller. No explanation then reads other spans.
+    pub fn mark_restricted(&mut self) {
+        self.is_restricted = true;
+    }
+
     /// Adds a caveat if the result of a plan lacks values, and a part of the plan could not have produced any.
     pub async fn explain_result(&self, plan: &QueryPlan, contents: ResultContents) {
         match (contents, &plan.shape) {
             _ if self.is_partial() || !self.runs_checks() => {}
-            (ResultContents::Empty, _) => {
+            (ResultContents::Empty, _) if !self.is_restricted => {
                 _ = tokio::time::timeout(MAX_EXPLANATION_TIME, Box::pin(self.explain_empty(plan))).await;
             }
             (ResultContents::UnlabeledGroups, QueryShape::Aggregate(query)) => {
@@ -164,9 +177,15 @@ fn required_attributes(plan: &QueryPlan) -> BTreeSet<BTreeSet<Column>> {
         found.insert(columns);
     }
     found.retain(are_attributes);
+    found.retain(|columns| !columns.iter().any(describes_failure));
     // Nearly every query and every span has it.
     found.remove(&BTreeSet::from([Column::service()]));
     found
+}
+
+/// A healthy system has no such attributes, so an empty result is the expected one.
+fn describes_failure(column: &Column) -> bool {
+    attribute_name(column).is_some_and(|(_, key)| FAILURE_ATTRIBUTES.contains(&key))
 }
 
 fn add_stage_conditions<'p>(stages: &'p [SpanSetStage], conditions: &mut Vec<&'p SpanFilter>) {

@@ -17,6 +17,10 @@ use common_plan::query::{
     AggregateFunction, AggregateQuery, FunctionKind, QueryPlan, QueryResult, QueryShape, SpanFilter, TraceOrder,
 };
 use futures::TryStreamExt;
+use std::time::Duration;
+
+/// A check may read older partitions than its query, and must not hold it up while object storage is unreachable.
+const MAX_PROBE_TIME: Duration = Duration::from_secs(5);
 
 impl QuerySession {
     /// Like [`Self::execute`], followed by [`Self::explain_result`].
@@ -80,7 +84,7 @@ impl QuerySession {
     }
 
     /// Runs a plan with its own list of caveats. It may use a quarter of the remaining time.
-    async fn probe(
+    pub(super) async fn probe(
         &self,
         range: TimeRange,
         filter: SpanFilter,
@@ -102,7 +106,7 @@ impl QuerySession {
             }
             Ok((result, context.caveats().clone()))
         };
-        let timeout = context.remaining() / 4;
+        let timeout = (context.remaining() / 4).min(MAX_PROBE_TIME);
         tokio::select! {
             outcome = run => outcome,
             error = context.ended() => Err(error),
