@@ -2,7 +2,7 @@
 
 use super::QuerySession;
 use common_model::time::TimeRange;
-use common_plan::contract::{CaveatReason, PlanHints, QueryContext, QueryError};
+use common_plan::contract::{CaveatReason, QueryContext, QueryError};
 use common_plan::query::{QueryPlan, QueryResult, SpanFilter};
 use std::sync::Arc;
 use vtselect_genai::duplicates::{
