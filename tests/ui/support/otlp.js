@@ -9,6 +9,7 @@
  * @property {string} [parent]
  * @property {string} service
  * @property {string} [version]
+ * @property {Record<string, Value>} [resource] Resource attributes that replace the default environment
  * @property {string} name
  * @property {number} kind As in OTLP: 1 internal, 2 server, 3 client, 4 producer, 5 consumer
  * @property {number} start Milliseconds since 1970
@@ -63,14 +64,14 @@ export function request(spans) {
   /** @type {Map<string, Span[]>} */
   const byResource = new Map();
   for (const span of spans) {
-    const resourceKey = `${span.service}\n${span.version ?? '1.0.0'}`;
+    const resourceKey = JSON.stringify([span.service, span.version ?? '1.0.0', span.resource ?? { 'deployment.environment.name': 'test' }]);
     const group = byResource.get(resourceKey);
     if (group) group.push(span);
     else byResource.set(resourceKey, [span]);
   }
   const resourceSpans = [...byResource].map(([resourceKey, resourceSpanList]) => {
-    const [service = '', version = ''] = resourceKey.split('\n');
-    const attributes = keyValues({ 'service.name': service, 'service.version': version, 'deployment.environment.name': 'test' });
+    const [service, version, resource] = JSON.parse(resourceKey);
+    const attributes = keyValues({ 'service.name': service, 'service.version': version, ...resource });
     return { resource: { attributes }, scopeSpans: [{ scope: { name: 'corpus' }, spans: resourceSpanList.map(encodeSpan) }] };
   });
   return JSON.stringify({ resourceSpans });

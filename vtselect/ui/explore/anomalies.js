@@ -12,6 +12,7 @@ import { formatDate, formatMinute, rangeParams } from '../shared/time.js';
 import { fieldLabel } from '../filter/fields.js';
 import { fetchLoadGrowth } from './load_growth.js';
 import { writeSelection } from './query.js';
+import { hasLinkedSuspect, linkedSuspectFirst, missingSuspectNote } from './suspect.js';
 
 /** @typedef {import('../shared/time.js').TimeRange} Range */
 /** @typedef {import('./types.js').Finding} Finding */
@@ -27,6 +28,7 @@ const NANOS_PER_MINUTE = 60e9;
 /** @param {Range} range @param {'first' | 'full'} depth @param {AbortSignal} signal @returns {Promise<AnomalyResult>} */
 export async function fetchAnomalies(range, depth, signal) {
   const { value, partial } = await fetchJson('logsql/findings', { query: '*', depth, ...rangeParams(range) }, { signal });
+  value.findings = linkedSuspectFirst(value.findings);
   /** A card is useful without this detail. @param {Finding} finding */
   const addLoadGrowth = async (finding) => {
     finding.loadGrowth = await fetchLoadGrowth(finding, range.to, signal).catch(() => null);
@@ -63,7 +65,7 @@ export function drawAnomalies(body, range, found, limit = MAX_CARDS) {
   if (hidden > 0) title?.append(button(`${hidden} more`, showAll, 'act small'));
   else if (found && !found.isFullAnalysis && cards.length > 0) note('Analyzing …');
   else if (found?.more) note(`and ${count(found.more)} minor ones`);
-  setChildren(body, element);
+  setChildren(body, element, found?.isFullAnalysis && missingSuspectNote(found.findings));
   cards.find((card) => card.href === focused)?.focus();
 }
 
@@ -125,7 +127,8 @@ function describeSymptom({ operation, symptom, now, usual }) {
 /** The sentence wraps. The details follow it and may be cut off, so the tooltip repeats them. @param {Finding} finding @param {Range} range */
 function card(finding, range) {
   const { summary, symptom, until, sure, statement, victims, evidence } = finding;
-  const details = [describeValues(finding, shortFieldName), ...describeImpact(finding, range)];
+  const isLinked = hasLinkedSuspect(finding);
+  const details = [isLinked && 'suspect of the alert', describeValues(finding, shortFieldName), ...describeImpact(finding, range)];
   const tooltip = [
     describeSymptom(finding),
     statement,
@@ -136,7 +139,12 @@ function card(finding, range) {
   const severity = until ? 'ended' : SYMPTOM_FORMATS[symptom].isOutage ? 'outage' : 'degraded';
   return make(
     'a',
-    { class: `answer ${severity}`, href: findingUrl(finding, range), title: tooltip.filter(Boolean).join('\n') },
+    {
+      class: `answer ${severity}`,
+      'aria-current': isLinked ? 'true' : null,
+      href: findingUrl(finding, range),
+      title: tooltip.filter(Boolean).join('\n'),
+    },
     make('span', { class: 'sentence' }, make('span', {}, summary), ` ${describePeriod(finding, range)}`, !sure && ' (low confidence)'),
     ' ',
     make('span', { class: 'cut small second' }, details.filter(Boolean).join(' · ')),

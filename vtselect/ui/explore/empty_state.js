@@ -6,7 +6,7 @@ import { setChildren, make } from '../shared/dom.js';
 import { pluralize } from '../shared/format.js';
 import { latestSpanHint } from '../shared/latest.js';
 import { allOf } from '../shared/logsql.js';
-import { button, notice, unreadableNotice } from '../shared/notice.js';
+import { button, emptyNotice, unreadableNotice } from '../shared/notice.js';
 import { rangeParams } from '../shared/time.js';
 import { currentFilter, setFilter } from '../filter/bar.js';
 import { joinTerms } from '../filter/parse.js';
@@ -23,7 +23,7 @@ export function emptyState(query, signal, isPartial) {
     (found) => setChildren(reason, found),
     () => {},
   );
-  return notice(query.pipes ? 'The query returned no rows' : `No ${SPAN_TYPES[query.of].one}s found`, reason);
+  return emptyNotice(query.pipes ? 'The query returned no rows' : `No ${SPAN_TYPES[query.of].one}s found`, reason);
 }
 
 /** @param {ExploreQuery} query @param {AbortSignal} signal */

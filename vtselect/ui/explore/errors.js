@@ -8,7 +8,7 @@ import { setChildren, make } from '../shared/dom.js';
 import { count, pluralize, formatPercent } from '../shared/format.js';
 import { ERROR_PATTERN_PIPES, SERVICE, allOf } from '../shared/logsql.js';
 import { operationLabel } from '../shared/names.js';
-import { button, notice } from '../shared/notice.js';
+import { button, emptyNotice } from '../shared/notice.js';
 import { AsyncPanel } from '../shared/panel.js';
 import { bindRowKeys } from '../shared/rows.js';
 import { rangeParams, formatDateTime } from '../shared/time.js';
@@ -50,7 +50,7 @@ async function fetchErrors(query, signal) {
 /** @param {HTMLElement} body @param {ExploreQuery} query @param {ErrorsResponse & { isEmpty: boolean, partial: boolean }} found @param {AbortSignal} signal */
 function draw(body, query, { kinds, all_kinds: allKinds, spans, succeeded, isEmpty, partial }, signal) {
   if (isEmpty) return setChildren(body, emptyState({ ...query, of: 'spans', select: null, only: '' }, signal, partial));
-  if (kinds.length === 0) return setChildren(body, notice('No errors'));
+  if (kinds.length === 0) return setChildren(body, emptyNotice('No errors'));
   return setChildren(
     body,
     make(

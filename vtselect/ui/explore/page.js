@@ -139,7 +139,7 @@ function openLogsQl(root, signal) {
     ifChanged('earlier', compared, () => showEarlierSummary(earlierPanel, query));
     ifChanged('tools', ['chart', 'compare'].map(getParam), () => setChildren(overlays.tools, chartTools()));
     loadCharts(charts, query, ifChanged, compared, overlays);
-    ifChanged('noticed', [query.range, query.typed, refreshCount()], () => anomalies.show(query, summaryLoaded));
+    ifChanged('noticed', [query.range, query.typed, getParam('suspect'), refreshCount()], () => anomalies.show(query, summaryLoaded));
     ifChanged('tabs', [location.search], () => drawTabs(tabs));
     ifChanged(
       'tab',

@@ -25,7 +25,9 @@ export async function fetchRoutedOperations(traces, signal) {
   const ids = generic.map((trace) => trace.trace_id).join(',');
   const filter = `trace_id:in(${ids}) kind:in(2,5) !name:~${quote(GENERIC_NAME.source)}`;
   const query = `${filter} | stats by (trace_id) row_max(duration, ${quote(SERVICE)}, name) request`;
-  const { rows } = await queryRows(query, rangeParams({ from, to }), { signal, auxiliary: true }).catch(() => ({ rows: [] }));
+  // A gateway may serve several environments.
+  const options = { signal, auxiliary: true, allEnvironments: true };
+  const { rows } = await queryRows(query, rangeParams({ from, to }), options).catch(() => ({ rows: [] }));
   return new Map(
     rows.map((row) => {
       const request = JSON.parse(row.request ?? '{}');

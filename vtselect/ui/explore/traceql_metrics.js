@@ -5,7 +5,7 @@ import { axisMax, timeStep, timeTicks } from '../shared/chart.js';
 import { colorIndex } from '../shared/color.js';
 import { make, setChildren, svg } from '../shared/dom.js';
 import { count, duration, formatPercent, pluralize, serializeDuration } from '../shared/format.js';
-import { notice, unreadableNotice } from '../shared/notice.js';
+import { emptyNotice, unreadableNotice } from '../shared/notice.js';
 import { numericColumns, table } from '../shared/table.js';
 import { fromMs, rangeParams, toIso, toMs } from '../shared/time.js';
 import { announce } from '../shared/toast.js';
@@ -51,7 +51,7 @@ export function drawMetrics(body, query, result) {
   const { columns, rows: allRows } = isComparison ? comparisonLegend(result.series) : valueLegend(result.series, format);
   if (allRows.length === 0) {
     const hint = make('p', {}, 'Metrics queries omit the last 30 seconds, whose spans may not have arrived yet.');
-    return setChildren(body, result.partial ? unreadableNotice() : notice('The TraceQL query has no series in this time range', hint));
+    return setChildren(body, result.partial ? unreadableNotice() : emptyNotice('The TraceQL query has no series in this time range', hint));
   }
   const rows = allRows.slice(0, MAX_SERIES);
   const colors = seriesColors(rows);

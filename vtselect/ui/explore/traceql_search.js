@@ -6,7 +6,7 @@ import { pageUrl } from '../shared/address.js';
 import { make, setChildren } from '../shared/dom.js';
 import { duration, pluralize } from '../shared/format.js';
 import { nameLabel, operationLabel } from '../shared/names.js';
-import { notice, unreadableNotice } from '../shared/notice.js';
+import { emptyNotice, unreadableNotice } from '../shared/notice.js';
 import { table } from '../shared/table.js';
 import { formatDateTime, formatZone, toIso, toMs } from '../shared/time.js';
 import { announce } from '../shared/toast.js';
@@ -66,7 +66,10 @@ function longestMatch(trace, range) {
 /** @param {HTMLElement} body @param {import('./scan.js').TraceScan<TempoTrace>} scan */
 export function drawTraces(body, { traces, isDone, hasAll, partial, search: { range } }) {
   if (traces.length === 0)
-    return setChildren(body, isDone && (partial ? unreadableNotice() : notice('No trace in this time range matches the TraceQL query')));
+    return setChildren(
+      body,
+      isDone && (partial ? unreadableNotice() : emptyNotice('No trace in this time range matches the TraceQL query')),
+    );
   const found = pluralize(traces.length, 'trace');
   const title = isDone ? `${hasAll ? '' : 'First '}${found}` : `${found} so far`;
   if (isDone) announce(title);

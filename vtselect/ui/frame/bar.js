@@ -39,14 +39,16 @@ export function topBar(signal) {
   };
   draw();
   onUrlChange(draw, signal);
-  // All loaded data belongs to one tenant, so reload if navigation changes the tenant.
+  // All loaded data belongs to one tenant and environment, so reload if navigation changes either.
   const initialTenant = getParam('tenant');
-  onUrlChange(() => getParam('tenant') !== initialTenant && location.reload(), signal);
+  const initialEnvironment = getParam('env');
+  onUrlChange(() => (getParam('tenant') !== initialTenant || getParam('env') !== initialEnvironment) && location.reload(), signal);
   void import('./drop.js').then((module) => module.acceptFiles(signal));
   void import('./recent.js').then((module) => module.trackRecent(signal));
   bindFrameKeys(signal);
   const tenant = make('span', {});
   serverInfo().then(async (info) => setChildren(tenant, (await import('./tenant.js')).tenantButton(info)));
+  serverInfo().then(async ({ refusal }) => refusal || tenant.before((await import('./environment.js')).environmentButton(signal)));
   return make(
     'header',
     { class: 'line bar' },

@@ -186,7 +186,7 @@ async function lookUp(ids, signal) {
   const traces = ids.flatMap((id) => [id.trace || id.span.padStart(32, '0')]);
   const spans = ids.filter((id) => !id.trace).map((id) => id.span);
   const query = `trace_id:in(${traces}) ${spans.length ? `or span_id:in(${spans})` : ''} | stats by (trace_id) count() spans, row_min(_time, name, "${SERVICE}", span_id) first`;
-  const { rows: found } = await queryRows(query, { limit: 20 }, { signal, auxiliary: true });
+  const { rows: found } = await queryRows(query, { limit: 20 }, { signal, auxiliary: true, allEnvironments: true });
   return found.map((row) => {
     const first = JSON.parse(row.first ?? '{}');
     const span = spans.includes(first.span_id) ? first.span_id : '';
@@ -205,7 +205,7 @@ let serviceCache;
 /** Services of the last day, cached for a minute. */
 function fetchServices() {
   if (serviceCache && Date.now() - serviceCache.at < 60_000) return serviceCache.list;
-  const list = queryRows(`_time:1d | stats by ("${SERVICE}") count() spans`, {}).then(({ rows: found }) =>
+  const list = queryRows(`_time:1d | stats by ("${SERVICE}") count() spans`, {}, { allEnvironments: true }).then(({ rows: found }) =>
     found.map((row) => ({ name: row[SERVICE] ?? '', spans: Number(row.spans) })).filter(({ name }) => name),
   );
   serviceCache = { at: Date.now(), list };

@@ -208,7 +208,7 @@ class LiveList {
       ? `Paused: ${waiting >= MAX_ROWS ? `more than ${count(MAX_ROWS)}` : count(waiting)} waiting`
       : this.body.rows.length
         ? ''
-        : 'Waiting for spans';
+        : `Waiting for spans${getParam('env') && ` of the environment “${getParam('env')}”`}`;
     setChildren(
       this.stats,
       // Senders export in batches, so show a rate of zero only after a full window.

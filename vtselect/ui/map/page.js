@@ -6,7 +6,7 @@ import { count, pluralize } from '../shared/format.js';
 import { hintIfRangeEmpty } from '../shared/latest.js';
 import { SERVICE, allOf, fieldEquals } from '../shared/logsql.js';
 import { hasWords, nameFinder } from '../shared/name_finder.js';
-import { button, notice } from '../shared/notice.js';
+import { button, emptyNotice } from '../shared/notice.js';
 import { AsyncPanel } from '../shared/panel.js';
 import { bindRowKeys } from '../shared/rows.js';
 import { currentRange, rangeSeconds } from '../shared/time.js';
@@ -165,7 +165,7 @@ function filterCalls(calls, groups) {
 
 /** @param {HTMLElement[]} emptyState */
 const noCallsNotice = (emptyState) =>
-  notice(
+  emptyNotice(
     getParam('service') ? `No calls from or to ${getParam('service')} found` : 'No calls between services in this time range',
     emptyState,
     make(
@@ -181,7 +181,7 @@ function noMatchNotice() {
   const title = getParam('only')
     ? `No calls${qualifier} have an error rate of 1 % or more, or are significantly slower than before`
     : 'No service matches this name';
-  return notice(
+  return emptyNotice(
     title,
     button('Show all calls', () => setParams({ find: null, only: null, open: null })),
   );

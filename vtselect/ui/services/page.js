@@ -10,7 +10,7 @@ import { SERVICE, fieldMissing } from '../shared/logsql.js';
 import { nameLabel } from '../shared/names.js';
 import { fetchMarks } from '../shared/marks.js';
 import { hasWords, nameFinder } from '../shared/name_finder.js';
-import { notice } from '../shared/notice.js';
+import { emptyNotice } from '../shared/notice.js';
 import { AsyncPanel } from '../shared/panel.js';
 import { bindRowKeys } from '../shared/rows.js';
 import { settingsEvents } from '../shared/settings.js';
@@ -132,11 +132,11 @@ async function fetchServices(signal) {
 
 /** @param {Awaited<ReturnType<typeof fetchServices>>} found @param {LostTime} lostTime */
 function serviceList({ services, time, others, emptyState }, lostTime) {
-  if (emptyState.length > 0) return notice('No service sent spans in this time range', emptyState);
+  if (emptyState.length > 0) return emptyNotice('No service sent spans in this time range', emptyState);
   const matches = (/** @type {string} */ name) => hasWords(name, getParam('find'));
   const [shown, idle] = [services.filter(({ value }) => matches(value)), others.filter(matches)];
   if (getParam('find') && shown.length + idle.length === 0)
-    return notice(`No service in this time range has “${getParam('find')}” in its name`);
+    return emptyNotice(`No service in this time range has “${getParam('find')}” in its name`);
   const rows = shown.map((row) => {
     const change = lostTime.get(row.value);
     return change ? { ...row, changes: [change, ...row.changes] } : row;

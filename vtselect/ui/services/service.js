@@ -9,7 +9,7 @@ import { hintIfRangeEmpty } from '../shared/latest.js';
 import { ERROR_PATTERN_PIPES, SERVICE, fieldEquals, fieldMissing } from '../shared/logsql.js';
 import { nameLabel } from '../shared/names.js';
 import { fetchMarks } from '../shared/marks.js';
-import { notice } from '../shared/notice.js';
+import { emptyNotice } from '../shared/notice.js';
 import { AsyncPanel } from '../shared/panel.js';
 import { formatMinute, parseTime, currentRange, rangeParams, formatDateTime } from '../shared/time.js';
 import { copyQueryButton } from '../shared/copy_query.js';
@@ -88,7 +88,7 @@ function showCharts(panel, { service, only, requests, marks }) {
       setChildren(
         body,
         steps && serviceCharts(steps, { step, time: alignRange(timeRange, step), marks: markers, service }),
-        emptyState.length > 0 && notice('This service sent no spans in this time range', emptyState),
+        emptyState.length > 0 && emptyNotice('This service sent no spans in this time range', emptyState),
       ),
   );
 }

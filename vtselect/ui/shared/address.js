@@ -48,14 +48,14 @@ export function setParams(changes, options = {}) {
 }
 
 /**
- * The URL of another page. It keeps the tenant, and the time range unless `changes` sets one.
+ * The URL of another page. It keeps the tenant, the environment, and the time range unless `changes` sets one.
  * @param {string} to Path relative to the base, such as `trace/ID`
  * @param {ParamChanges} [changes]
  */
 export function pageUrl(to, changes = {}) {
   const params = new URLSearchParams();
   const time = 'from' in changes || 'range' in changes ? [] : ['from', 'to', 'range', 'refresh'];
-  for (const name of ['tenant', ...time]) {
+  for (const name of ['tenant', 'env', ...time]) {
     const value = getParam(name);
     if (value) params.set(name, value);
   }

@@ -11,6 +11,7 @@ import { trackCaveats } from './caveats.js';
  * @property {string | Blob} [body] JSON or a file
  * @property {boolean} [background] Fails instead of asking the user to sign in
  * @property {boolean} [auxiliary] The user did not ask for this result, so its caveats are not shown
+ * @property {boolean} [allEnvironments] Ignores the selected environment
  */
 
 /** A failed request, with the HTTP status and the server's message. */
@@ -72,6 +73,10 @@ export function tenantHeaders() {
  * @returns {Promise<Response>} Always a successful response
  */
 export async function apiFetch(path, params = {}, options = {}) {
+  if (getParam('env') && !options.allEnvironments) {
+    const { sendInEnvironment } = await import('./environment.js');
+    return sendInEnvironment(path, params, (restricted) => apiFetch(path, restricted, { ...options, allEnvironments: true }));
+  }
   const form = new URLSearchParams();
   for (const [name, value] of Object.entries(params)) {
     if (value === null || value === undefined) continue;

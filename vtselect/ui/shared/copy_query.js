@@ -1,12 +1,14 @@
 // Copies the query behind a chart or table: as LogsQL, as a curl command, or as an alerting rule.
 
-import { apiBase } from './address.js';
+import { apiBase, getParam } from './address.js';
 import { tenantHeaders } from './api.js';
 import { icon, make } from './dom.js';
+import { environmentFilter } from './environment.js';
 import { allOf } from './logsql.js';
 import { popupItem, popup } from './popup.js';
 import { copyText } from './toast.js';
 import { rangeParams } from './time.js';
+import { joinTerms, parseFilter, parseTerm } from '../filter/parse.js';
 
 /**
  * @typedef {{ filter: string, typed: string, range: import('./time.js').TimeRange }} QueryScope `typed` is the filter without the span type
@@ -37,12 +39,19 @@ export function copyQueryButton(getQuery, call) {
         await copyText(format(query, scope), name);
       });
     return [
-      call === undefined && copyChoice('LogsQL', 'the query', (query) => query),
+      call === undefined && copyChoice('LogsQL', 'the query', withEnvironment),
       copyChoice('curl', 'the command', (query, scope) => curlCommand(query, scope, call)),
       copyChoice('Rule for vmalert', 'the rule', (_, scope) => alertRule(scope)),
     ];
   };
   return popup(button, choices, 'Copy query');
+}
+
+/** @param {string} query LogsQL */
+function withEnvironment(query) {
+  if (!getParam('env')) return query;
+  const { parts, pipes } = parseFilter(query);
+  return joinTerms([...parts, parseTerm(environmentFilter())], pipes);
 }
 
 /** @param {string} text */
@@ -54,7 +63,7 @@ export function curlCommand(query, scope, { path, params = {} } = { path: 'logsq
   const headers = Object.entries(tenantHeaders())
     .map(([name, value]) => ` -H ${shellQuote(`${name}: ${value}`)}`)
     .join('');
-  const dataArguments = Object.entries({ ...params, query }).map(
+  const dataArguments = Object.entries({ ...params, query, ...(getParam('env') && { extra_filters: environmentFilter() }) }).map(
     ([name, value]) => ` \\\n  --data-urlencode ${shellQuote(`${name}=${value}`)}`,
   );
   return `curl ${shellQuote(`${location.origin}${apiBase()}${path}`)}${headers} -d start=${start} -d end=${end}${dataArguments.join('')}`;
@@ -67,13 +76,14 @@ const ENDED_RECENTLY = '_time:7d end_time_unix_nano:>now-5m end_time_unix_nano:<
 export function alertRule(scope) {
   const link = new URL(location.href);
   link.search = new URLSearchParams({ q: scope.typed, tab: 'differs', select: 'failed', range: '30m' }).toString();
+  if (getParam('env')) link.searchParams.set('env', getParam('env'));
   return `groups:
   - name: traces
     type: vlogs
     interval: 1m
     rules:
       - alert: ManyFailed
-        expr: ${JSON.stringify(`${allOf(ENDED_RECENTLY, scope.filter)} | stats count() total, count() if (status_code:=2) failed | math failed / total as share | filter share:>0.05 | stats max(share) share`)}
+        expr: ${JSON.stringify(`${allOf(ENDED_RECENTLY, scope.filter, environmentFilter())} | stats count() total, count() if (status_code:=2) failed | math failed / total as share | filter share:>0.05 | stats max(share) share`)}
         for: 2m
         annotations:
           summary: More than 5 % fail

@@ -24,7 +24,7 @@ export async function latestSpanHint(filter, signal) {
   }
   const {
     rows: [any],
-  } = await queryRows('* | limit 1 | fields _time', {}, { signal, auxiliary: true });
+  } = await queryRows('* | limit 1 | fields _time', {}, { signal, auxiliary: true, allEnvironments: true });
   return any ? make('p', {}, 'No stored span matches this filter.') : emptyTenantHint(signal);
 }
 

@@ -16,6 +16,17 @@ export function notice(title, ...content) {
   return make('div', { class: 'notice' }, make('p', { class: 'title' }, title), ...content);
 }
 
+/**
+ * The notice for an empty result, which the selected environment may have caused.
+ * @param {string} title
+ * @param {(Child | Child[])[]} content
+ */
+export function emptyNotice(title, ...content) {
+  const name = getParam('env');
+  const showAll = button('Show all environments', () => setParams({ env: null }));
+  return notice(title, name && make('p', { class: 'row reason' }, `Only the environment “${name}” is selected.`, showAll), ...content);
+}
+
 /** @param {string} text @param {() => void} callback @param {string} [className] */
 export function button(text, callback, className = 'button') {
   return make('button', { type: 'button', class: className, onclick: callback }, text);

@@ -3,6 +3,7 @@
 import { getParam, pageUrl } from '../shared/address.js';
 import { queryRows } from '../shared/api.js';
 import { setChildren, make } from '../shared/dom.js';
+import { environmentFilter } from '../shared/environment.js';
 import { pluralize } from '../shared/format.js';
 import { fieldEquals } from '../shared/logsql.js';
 import { button } from '../shared/notice.js';
@@ -112,6 +113,8 @@ function actionsOf(key, value, type, level, context) {
         const found = await queryRows(`${filter} | stats count() spans, count_uniq(trace_id) traces`, {
           start: String(from),
           end: String(to),
+          // The count links to Explore, and must agree with it.
+          extra_filters: environmentFilter() || null,
         });
         const { spans = '0', traces = '0' } = found.rows[0] ?? {};
         // For downsampled partitions the span count is estimated, but the trace count covers only the retained traces.
