@@ -87,7 +87,15 @@ before(async () => {
     ...Array.from({ length: 40 }, (_, index) => dispatch(index + 1, NOW - 10 * MINUTE + index * 1000)).flat(),
     ...dispatch(41, NOW - (24 * 60 + 10) * MINUTE),
     singleSpan(50, { failure: 'the only failed request' }),
-    singleSpan(51, { service: 'ci', name: 'build', kind: 1, start: NOW - 41 * MINUTE, duration: 40 * MINUTE, failure: 'exit 1' }),
+    singleSpan(51, {
+      service: 'ci',
+      name: 'build',
+      kind: 1,
+      start: NOW - 41 * MINUTE,
+      duration: 40 * MINUTE,
+      failure: 'exit 1',
+      events: [{ name: 'Stopped', attributes: { stage: 'linking' } }],
+    }),
   ]);
 });
 after(() => browser.close(server));
@@ -122,6 +130,22 @@ test('a long build that just failed is listed, although no span is counted', asy
   await page.getByRole('link', { name: /ci build/ }).waitFor();
   await page.getByText('Some matching spans started before this time range').waitFor();
   await browser.picture(page, 'long-build');
+});
+
+test('the service and attributes of a long build can be picked and typed', async () => {
+  const page = await visit('?range=15m');
+  const build = page.getByRole('link', { name: /ci build/ });
+  await click(page, 'Service');
+  await page.getByRole('option', { name: /^ci/ }).click();
+  await page.waitForURL(/auto=runs/);
+  await build.waitFor();
+  for (const typed of ['stage=linking', 'linking']) {
+    await page.goto(`${server.url}/ui/?range=15m`);
+    await page.getByRole('combobox', { name: /Filter/ }).fill(typed);
+    await page.keyboard.press('Enter');
+    await page.locator('.view').getByText('1 trace', { exact: true }).waitFor();
+    await build.waitFor();
+  }
 });
 
 test('Differences names the event of the slow spans, and filters by it', async () => {

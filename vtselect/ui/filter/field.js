@@ -154,9 +154,9 @@ export class FilterField {
     return this.#searchAllFields(unquoted(text));
   }
 
-  /** @param {string} word @param {AbortSignal} signal */
-  #findWordFields(word, signal) {
-    return findWordFields({ query: this.#editing ? '*' : this.config.typed(), range: this.config.within().range }, word, signal);
+  /** The spans of any type that the input may refer to. A chip that is being edited must not restrict them. */
+  #inputScope() {
+    return { query: this.#editing ? '*' : this.config.typed(), range: this.config.within().range };
   }
 
   /**
@@ -165,7 +165,7 @@ export class FilterField {
    * @returns {Promise<ParsedInput>}
    */
   async #searchAllFields(word) {
-    const found = await this.#findWordFields(word, new AbortController().signal).catch(() => null);
+    const found = await findWordFields(this.#inputScope(), word, new AbortController().signal).catch(() => null);
     if (!found) showToast('Not all fields could be read in time. Searching for the word in names, messages and events.');
     const searchFields = new Set([...DEFAULT_TEXT_FIELDS, ...(found?.fields ?? []).map(({ field }) => field)]);
     return { added: parseTerm(anyContainsWord([...searchFields], word)), matchesNonRequests: !found || found.spans > found.requests };
@@ -173,7 +173,7 @@ export class FilterField {
 
   /** The fields of the spans of any type, most frequent first. */
   async #fieldNames() {
-    const found = await fetchFilterFields({ query: this.config.typed(), range: this.config.within().range }).catch(() => []);
+    const found = await fetchFilterFields(this.#inputScope()).catch(() => []);
     return found.map(({ value }) => value);
   }
 
@@ -211,7 +211,7 @@ export class FilterField {
     const word = wordEntry && 'word' in wordEntry.value ? wordEntry.value.word : '';
     if (!wordEntry || word.length < MIN_WORD_LENGTH) return;
     const { signal } = (this.#searching = new AbortController());
-    const found = await this.#findWordFields(word, signal).catch(() => null);
+    const found = await findWordFields(this.#inputScope(), word, signal).catch(() => null);
     if (!found || signal.aborted || !this.options.open) return;
     const fieldOptions = found.fields.slice(0, 6).map(({ field, spans, requests }) => ({
       ...wordOption(fieldLabel(field), word, { added: parseTerm(containsWord(field, word)), matchesNonRequests: spans > requests }),

@@ -3,7 +3,7 @@
 import { queryRows } from '../shared/api.js';
 import { allOf } from '../shared/logsql.js';
 import { rangeParams } from '../shared/time.js';
-import { fetchFilterFields } from './suggest.js';
+import { fetchFilterFields, readOverlapping } from './suggest.js';
 import { DEFAULT_TEXT_FIELDS, anyContainsWord, containsWord } from './word.js';
 
 /** @typedef {{ spans: number, requests: number }} Hits */
@@ -25,11 +25,13 @@ export async function findWordFields(scope, word, signal) {
   const names = (await fetchFilterFields(scope)).map(({ value }) => value).filter((name) => !NON_TEXT_FIELDS.test(name));
   const searchFields = [...new Set([...DEFAULT_TEXT_FIELDS, ...names])].slice(0, MAX_FIELDS);
   const counts = searchFields.map((field, index) => `count() if (${containsWord(field, word)}) in_${index}`);
-  const query = `${allOf(scope.query, anyContainsWord(searchFields, word))} | stats by (kind) count() anywhere, ${counts.join(', ')}`;
-  const found = await queryRows(query, { ...rangeParams(scope.range), timeout: SEARCH_TIMEOUT }, { signal, auxiliary: true });
+  const rows = await readOverlapping(scope, async (part) => {
+    const query = `${allOf(part.query, anyContainsWord(searchFields, word))} | stats by (kind) count() anywhere, ${counts.join(', ')}`;
+    return (await queryRows(query, { ...rangeParams(part.range), timeout: SEARCH_TIMEOUT }, { signal, auxiliary: true })).rows;
+  });
   const hits = (/** @type {string} */ name) => {
     const sum = (/** @type {Record<string, string>[]} */ kinds) => kinds.reduce((total, row) => total + Number(row[name]), 0);
-    return { spans: sum(found.rows), requests: sum(found.rows.filter((row) => row.kind === '2' || row.kind === '5')) };
+    return { spans: sum(rows), requests: sum(rows.filter((row) => row.kind === '2' || row.kind === '5')) };
   };
   const perField = searchFields.map((field, index) => ({ field, ...hits(`in_${index}`) })).filter(({ spans }) => spans > 0);
   return { ...hits('anywhere'), fields: perField.sort((a, b) => b.spans - a.spans) };
