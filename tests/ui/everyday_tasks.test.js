@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
-import { openBrowser } from './support/browser.js';
+import { openBrowser, waitUntilStable } from './support/browser.js';
 import { send } from './support/otlp.js';
 import { startServer } from './support/server.js';
 
@@ -130,6 +130,12 @@ test('a long build that just failed is listed, although no span is counted', asy
   await page.getByRole('link', { name: /ci build/ }).waitFor();
   await page.getByText('Some matching spans started before this time range').waitFor();
   await browser.picture(page, 'long-build');
+  await page.getByRole('link', { name: 'Errors', exact: true }).click();
+  await click(page, 'Extend the time range');
+  await page
+    .locator('.view')
+    .getByText(/^exit /)
+    .waitFor();
 });
 
 test('the service and attributes of a long build can be picked and typed', async () => {
@@ -190,6 +196,13 @@ test('an operation is picked from lists, compared with yesterday and downloaded'
   assert.equal(lines.length, 41);
   assert.match(lines[1] ?? '', new RegExp(`^${traceId(40)},.*,frontend,dispatch,900000000,20,1,redis,GetDriver,`));
   await browser.look(page, 'explore-yesterday');
+});
+
+test('a service without versions has no caveat', async () => {
+  const page = await visit('services?service=frontend');
+  await page.getByRole('row', { name: /dispatch/ }).waitFor();
+  await waitUntilStable(page);
+  assert.equal(await page.locator('.caveats').isVisible(), false);
 });
 
 test('a database whose spans name it as their peer does not call itself', async () => {

@@ -7,11 +7,12 @@ import { pluralize } from '../shared/format.js';
 import { latestSpanHint } from '../shared/latest.js';
 import { allOf } from '../shared/logsql.js';
 import { button, notice, unreadableNotice } from '../shared/notice.js';
-import { rangeParams } from '../shared/time.js';
+import { rangeParams, toIso } from '../shared/time.js';
 import { currentFilter, setFilter } from '../filter/bar.js';
 import { joinTerms } from '../filter/parse.js';
 import { describeTerm } from '../filter/describe.js';
 import { SPAN_TYPES } from './query.js';
+import { sampleTraces } from './span_type.js';
 
 /** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
 
@@ -58,6 +59,14 @@ async function explain(query, signal) {
         `There are ${pluralize(spans, 'span')} that are not ${one}s.`,
       );
   }
+  const [running] = await sampleTraces(query.typed, { from: query.range.from, to: query.range.from + 1n }, signal, 1);
+  if (running)
+    return make(
+      'p',
+      { class: 'row' },
+      button('Extend the time range', () => setParams({ range: null, from: toIso(BigInt(running.start)), to: toIso(query.range.to) })),
+      'A matching span started before it.',
+    );
   // Try the query without each filter in turn, and offer the removals that give results.
   const countsWithout = await Promise.all(
     parts.slice(0, 8).map((_, index) => countSpans(allOf(joinTerms(parts.toSpliced(index, 1)) || '*', SPAN_TYPES[query.of].filter))),

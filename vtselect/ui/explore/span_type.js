@@ -59,7 +59,7 @@ const hasMatch = async (filter, query, signal) =>
  * @param {string} filter @param {{ from: bigint, to: bigint }} range @param {AbortSignal} signal @param {number} [limit]
  * @returns {Promise<import('./types.js').ListedTrace[]>}
  */
-async function sampleTraces(filter, range, signal, limit = SAMPLED_TRACES) {
+export async function sampleTraces(filter, range, signal, limit = SAMPLED_TRACES) {
   const { value } = await fetchJson('logsql/traces', { query: filter, ...rangeParams(range), limit }, { signal, auxiliary: true });
   return value.traces;
 }

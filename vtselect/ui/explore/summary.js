@@ -41,12 +41,8 @@ export function summaryLine(query, stats) {
   return [
     make('h1', {}, count(stats.total), ' ', make('span', { class: 'second plain' }, stats.total === 1 ? one : plural)),
     stat(rate(stats.total / rangeSeconds(query.range)), 'per second'),
-    make(
-      'span',
-      { class: stats.failed ? 'failed' : 'second' },
-      make('b', {}, formatPercent(stats.total ? stats.failed / stats.total : 0)),
-      ' failed',
-    ),
+    stats.total > 0 &&
+      make('span', { class: stats.failed ? 'failed' : 'second' }, make('b', {}, formatPercent(stats.failed / stats.total)), ' failed'),
     stats.total > 0 && percentile('p50', stats.p50),
     stats.total > 0 && percentile('p95', stats.p95),
     stats.total > 0 && percentile('p99', stats.p99),

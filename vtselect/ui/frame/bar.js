@@ -6,7 +6,6 @@ import { setChildren, icon, make } from '../shared/dom.js';
 import { bindFrameKeys, openGoto } from './frame_keys.js';
 import { menuButton } from './menu.js';
 import { hasRange, rangeButton } from './range.js';
-import { refreshControl } from './refresh_control.js';
 
 const PAGES = /** @type {const} */ ([
   ['', 'Explore'],
@@ -27,6 +26,7 @@ export function topBar(signal) {
   const nav = make('nav', { 'aria-label': 'Pages' });
   const home = make('a', { class: 'home' }, 'vt');
   const range = rangeButton(signal);
+  const refresh = make('span', { class: 'refresh' });
   const draw = () => {
     const activePath = pagePath();
     home.href = pageUrl('', { from: null });
@@ -36,6 +36,7 @@ export function topBar(signal) {
       pages.map(([to, text]) => make('a', { href: pageUrl(to), 'aria-current': to === activePath ? 'page' : null }, text)),
     );
     range.hidden = !hasRange();
+    refresh.hidden = range.hidden;
   };
   draw();
   onUrlChange(draw, signal);
@@ -44,6 +45,7 @@ export function topBar(signal) {
   onUrlChange(() => getParam('tenant') !== initialTenant && location.reload(), signal);
   void import('./drop.js').then((module) => module.acceptFiles(signal));
   void import('./recent.js').then((module) => module.trackRecent(signal));
+  void import('./refresh_control.js').then((module) => setChildren(refresh, module.refreshButtons(signal)));
   bindFrameKeys(signal);
   const tenant = make('span', {});
   serverInfo().then(async (info) => setChildren(tenant, (await import('./tenant.js')).tenantButton(info)));
@@ -55,7 +57,7 @@ export function topBar(signal) {
     gotoButton(),
     make('span', { class: 'push' }),
     range,
-    refreshControl(signal),
+    refresh,
     tenant,
     menuButton(signal),
   );

@@ -23,18 +23,16 @@ const BUSY_SELECTOR = [
 const currentInterval = () => INTERVALS.find((interval) => interval === getParam('refresh')) ?? '';
 
 /** @param {AbortSignal} signal */
-export function refreshControl(signal) {
+export function refreshButtons(signal) {
   const now = make(
     'button',
     { type: 'button', class: 'quiet', 'aria-label': 'Refresh', title: 'Refresh', onclick: refresh },
     icon('refresh'),
   );
   const menu = make('button', { type: 'button', class: 'quiet', title: 'Automatic refresh' });
-  const element = make('span', { class: 'refresh' }, now, popup(menu, intervalChoices, 'Automatic refresh'));
   let timer = 0;
   const update = () => {
     const interval = currentInterval();
-    element.hidden = !hasRange();
     menu.setAttribute('aria-label', `Automatic refresh: ${interval || 'off'}`);
     setChildren(menu, interval && make('b', { class: 'act' }, interval), icon('down'));
     clearInterval(timer);
@@ -43,7 +41,7 @@ export function refreshControl(signal) {
   update();
   onUrlChange(update, signal);
   bindKeys('Time range', [{ keys: 'r', description: 'Refresh', run: () => hasRange() && refresh() }], signal);
-  return element;
+  return [now, popup(menu, intervalChoices, 'Automatic refresh')];
 }
 
 function refreshIfIdle() {

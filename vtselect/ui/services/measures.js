@@ -28,15 +28,15 @@ export const statsQuery = (filter, field) => `${filter} | stats by (${quote(fiel
  * @param {string} filter LogsQL
  * @param {string} field
  * @param {TimeRange} range
- * @param {AbortSignal} signal
+ * @param {import('../shared/api.js').RequestOptions} options
  * @returns {Promise<{ measured: GroupStats[], step: number, partial: boolean }>} Includes values that had many requests before and have
  *   none now
  */
-export async function fetchGroupStats(filter, field, range, signal) {
+export async function fetchGroupStats(filter, field, range, options) {
   const [now, before, steps] = await Promise.all([
-    queryTraffic(statsQuery(filter, field), rangeParams(range), { signal }),
-    queryTraffic(statsQuery(filter, field), rangeParams({ from: range.from - (range.to - range.from), to: range.from }), { signal }),
-    fetchSeries(filter, [field], range, SPARKLINE_STEPS, signal),
+    queryTraffic(statsQuery(filter, field), rangeParams(range), options),
+    queryTraffic(statsQuery(filter, field), rangeParams({ from: range.from - (range.to - range.from), to: range.from }), options),
+    fetchSeries(filter, [field], range, SPARKLINE_STEPS, options),
   ]);
   const byValue = (/** @type {Record<string, string>[]} */ found) =>
     new Map(found.map((row) => [row[field] ?? '', parseStats(row, range)]));
@@ -57,12 +57,12 @@ export async function fetchGroupStats(filter, field, range, signal) {
  * @param {string[]} fields
  * @param {TimeRange} range
  * @param {number} count Approximate number of steps
- * @param {AbortSignal} signal
+ * @param {import('../shared/api.js').RequestOptions} options
  */
-export async function fetchSeries(filter, fields, range, count, signal) {
+export async function fetchSeries(filter, fields, range, count, options) {
   const step = timeStep(toMs(range.to) - toMs(range.from), count);
   const by = [`_time:${serializeDuration(step * 1e6)}`, ...fields.map(quote)].join(', ');
-  const found = await queryTraffic(`${filter} | stats by (${by}) ${SERIES_STATS}`, rangeParams(range), { signal });
+  const found = await queryTraffic(`${filter} | stats by (${by}) ${SERIES_STATS}`, rangeParams(range), options);
   return { courses: seriesByGroup(found.rows, fields, step, range), step, partial: found.partial };
 }
 

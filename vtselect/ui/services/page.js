@@ -116,7 +116,7 @@ function previousPeriodLabel() {
 async function fetchServices(signal) {
   const timeRange = currentRange();
   const [{ measured, step, partial }, marks, allRows] = await Promise.all([
-    fetchGroupStats(REQUEST_FILTER, SERVICE, timeRange, signal),
+    fetchGroupStats(REQUEST_FILTER, SERVICE, timeRange, { signal }),
     fetchMarks(REQUEST_FILTER, timeRange, signal),
     queryTraffic(`* | stats by ("${SERVICE}") count() spans`, rangeParams(timeRange), { signal }),
   ]);

@@ -80,7 +80,7 @@ function showCharts(panel, { service, only, requests, marks }) {
   const timeRange = currentRange();
   void panel.show(
     async (requestSignal) => {
-      const { courses, ...found } = await fetchSeries(requests, [], timeRange, CHART_STEPS, requestSignal);
+      const { courses, ...found } = await fetchSeries(requests, [], timeRange, CHART_STEPS, { signal: requestSignal });
       const [steps] = courses.values();
       return { ...found, steps, marks: await marks, emptyState: steps ? [] : await hintIfRangeEmpty(only, timeRange, requestSignal) };
     },
@@ -134,7 +134,8 @@ function showStatsTable(panel, { only, requests, marks }, { field, title, fetchR
     );
   void panel.show(
     async (requestSignal) => {
-      const stats = await fetchGroupStats(requests, field, timeRange, requestSignal);
+      // A service without versions is no mistake. The table of operations shows the other caveats of the same spans.
+      const stats = await fetchGroupStats(requests, field, timeRange, { signal: requestSignal, auxiliary: field === VERSION });
       return { ...stats, regressions: await fetchRegressions?.(stats.measured, timeRange, requestSignal), marks: await marks };
     },
     (found, body) => {

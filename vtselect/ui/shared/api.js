@@ -1,7 +1,6 @@
 // The API client. Every response indicates whether it is partial and whether its numbers are estimates.
 
 import { apiBase, getParam } from './address.js';
-import { trackCaveats } from './caveats.js';
 
 /** @typedef {Record<string, string | number | string[] | null | undefined>} Params */
 /**
@@ -92,7 +91,8 @@ export async function apiFetch(path, params = {}, options = {}) {
     if (options.signal?.aborted) throw error;
     throw new ApiError(0, 'The server cannot be reached');
   }
-  if (response.ok && options.signal && !options.auxiliary) trackCaveats(response.headers, options.signal);
+  const { signal, auxiliary } = options;
+  if (response.ok && signal && !auxiliary) void import('./caveats.js').then((module) => module.trackCaveats(response.headers, signal));
   if (isPartial(response)) lastPartialReason = response.headers.get('X-Partial-Reason') ?? '';
   if (response.ok) return rejectWebPage(response);
   if (response.status === 401 && signIn && !options.background) {

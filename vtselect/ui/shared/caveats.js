@@ -3,7 +3,8 @@
 /** @typedef {{ title: string, detail: string }} Caveat `detail` is the server's message, if the title does not say it all */
 
 export const ESTIMATED = 'Numbers are estimated: this time range includes sampled or downsampled spans. Lists show only the stored traces.';
-const LONG_SPANS = 'Some matching spans started before this time range. Trace lists include them, but counts and charts do not.';
+const LONG_SPANS =
+  'Some matching spans started before this time range. Counts and charts omit them. Sort the traces by duration to find them.';
 
 /** By the reasons in `X-Query-Caveats` whose messages are in `X-Query-Warning`. */
 const TITLES = new Map([
@@ -46,6 +47,7 @@ let listener = () => {};
 /** Sets the listener that is told the caveats on screen. @param {typeof listener} callback */
 export function onCaveats(callback) {
   listener = callback;
+  notify();
 }
 
 /** @param {Headers} headers @param {AbortSignal} signal */

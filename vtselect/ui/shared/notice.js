@@ -2,7 +2,6 @@
 
 import { ApiError, allowPartial, partialReason } from './api.js';
 import { setParams, getParam } from './address.js';
-import { ESTIMATED, onCaveats } from './caveats.js';
 import { make, setChildren } from './dom.js';
 import { toIso, currentRange } from './time.js';
 
@@ -55,12 +54,15 @@ export function toSentence(text) {
 /** A banner with the caveats of the results on screen. */
 export function caveatsNote() {
   const note = make('div', { class: 'note caveats', role: 'status', hidden: true });
-  /** @param {import('./caveats.js').Caveat} caveat */
-  const line = ({ title, detail }) =>
-    make('p', {}, make('span', { class: title === ESTIMATED ? null : 'warning' }, title), ' ', toSentence(detail));
-  onCaveats((caveats) => {
-    note.hidden = caveats.length === 0;
-    setChildren(note, caveats.map(line));
+  // Loaded later, because the first paint does not need it.
+  void import('./caveats.js').then(({ ESTIMATED, onCaveats }) => {
+    /** @param {import('./caveats.js').Caveat} caveat */
+    const line = ({ title, detail }) =>
+      make('p', {}, make('span', { class: title === ESTIMATED ? null : 'warning' }, title), ' ', toSentence(detail));
+    onCaveats((caveats) => {
+      note.hidden = caveats.length === 0;
+      setChildren(note, caveats.map(line));
+    });
   });
   return note;
 }

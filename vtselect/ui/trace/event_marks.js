@@ -23,7 +23,8 @@ export function eventMarks(scale, start, events) {
   }
   return marks.map((mark) => {
     const isException = mark.events.some(({ name }) => name === 'exception');
-    return svg('path', { class: isException ? 'exception' : null, d: `M${mark.x} 5l4 4-4 4-4-4z` }, svg('title', {}, tooltip(mark.events)));
+    // On the upper edge, so that a short bar stays visible.
+    return svg('path', { class: isException ? 'exception' : null, d: `M${mark.x} 0l4 4-4 4-4-4z` }, svg('title', {}, tooltip(mark.events)));
   });
 }
 
