@@ -90,7 +90,7 @@ impl JaegerApiCall {
         write_data: impl FnOnce(&mut ResponseWriter) -> Result<(), QueryError>,
     ) -> Result<Response, JaegerApiError> {
         // Clients treat `errors` as a failure, so the other caveats are only in the headers.
-        let warning = request_caveats().partial_warning();
+        let warning = request_caveats().partial_warning().filter(|_| partial);
         self.respond_with_json(api, partial, |out| {
             if self.pretty() {
                 out.pretty_print(INDENT);

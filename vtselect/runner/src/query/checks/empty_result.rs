@@ -4,10 +4,11 @@
 use crate::query::QuerySession;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{CaveatReason, QueryError};
+use common_plan::query::text_filter::TextFilter;
 use common_plan::query::traces::{SpanSelector, SpanSetStage, SummariesQuery};
 use common_plan::query::{
     AggregateGroups, AggregateQuery, AttrLevel, Column, EventField, GroupKeyValue, LinkField, Predicate, QueryPlan,
-    QueryResult, QueryShape, SpanFilter, TraceOrder,
+    QueryResult, QueryShape, SpanField, SpanFilter, TraceOrder,
 };
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -132,12 +133,11 @@ impl QuerySession {
     }
 
     async fn check_roots(&self, range: TimeRange, filter: &SpanFilter) -> Result<(), QueryError> {
-        let is_root = SpanFilter::without_parent();
         let conditions = conjuncts(filter);
-        if !conditions.contains(&&is_root) {
+        if !conditions.iter().copied().any(selects_roots) {
             return Ok(());
         }
-        let others = conditions.into_iter().filter(|condition| **condition != is_root);
+        let others = conditions.into_iter().filter(|condition| !selects_roots(condition));
         let others = others.cloned().fold(SpanFilter::All, SpanFilter::and);
         let newest = SummariesQuery::new(SAMPLED_TRACES, TraceOrder::Newest, 0, Vec::new());
         if let (QueryResult::Summaries { found, .. }, _) =
@@ -152,6 +152,16 @@ impl QuerySession {
             );
         }
         Ok(())
+    }
+}
+
+fn selects_roots(condition: &SpanFilter) -> bool {
+    match condition {
+        SpanFilter::Test(
+            Column::Field(SpanField::ParentSpanId),
+            Predicate::Field(TextFilter::Phrase(id) | TextFilter::Exact(id)),
+        ) => id.is_empty(),
+        _ => *condition == SpanFilter::without_parent(),
     }
 }
 
