@@ -289,7 +289,8 @@ mod tests {
             panic!("{:?}", all[3])
         };
         assert!(is_equality(&levels[0], &Column::span("a"), "x"));
-        assert_eq!((all.len(), levels.len()), (4, 5));
+        // Each of the five levels may have the value itself, or a list with it.
+        assert_eq!((all.len(), levels.len()), (4, 10));
     }
 
     #[test]
