@@ -53,7 +53,10 @@ async fn recorded_queries(path: &str) -> Vec<RecordedQuery> {
     let response = router.oneshot(request).await.unwrap();
     assert_eq!(response.status(), 200, "{path}");
     to_bytes(response.into_body(), usize::MAX).await.unwrap();
-    std::mem::take(&mut *source.queries.lock())
+    let mut queries = std::mem::take(&mut *source.queries.lock());
+    // The checks for caveats look for single spans.
+    queries.retain(|query| !matches!(query.plan.shape, QueryShape::Ranking { limit: 1, .. }));
+    queries
 }
 
 async fn last_query(path: &str) -> RecordedQuery {
@@ -106,7 +109,8 @@ async fn counts_rows_hint_reaches_nested_subqueries_but_not_later_ones() {
     let query = "*|union+(*|union+(*)|stats+count())|union+(*)".replace('|', "%7C");
     let sent = recorded_queries(&format!("logsql/query?query={query}")).await;
     let hints: Vec<bool> = sent.iter().map(|query| query.counts_rows).collect();
-    assert_eq!(hints, [false, true, true, false]);
+    // The second query checks whether the counted spans are sampled.
+    assert_eq!(hints, [false, false, true, true, false]);
 }
 
 #[tokio::test]

@@ -60,7 +60,12 @@ async fn misspelled_hints_cause_a_warning() {
         ("exemplars", ""),
         ("sample", ""),
     ] {
-        let response = query_range_json(&router, &format!("{{ }} | rate() with({hint}=true)"), &[]).await;
+        let response = query_range_json(
+            &router,
+            &format!("{{ }} | rate() with({hint}=true, extrapolate=false)"),
+            &[],
+        )
+        .await;
         assert_eq!(response["message"].as_str().unwrap_or_default(), expected);
     }
 }
