@@ -2,7 +2,7 @@
 //! scheduled jobs.
 
 use super::baseline::Baseline;
-use super::outcomes::OutcomeTable;
+use super::outcomes::{OutcomeTable, bucket_start};
 use super::recurrence::{SCHEDULE_TOLERANCE, is_recurring};
 use super::requests::request_filter;
 use super::severity::{HarmCriterion, Severity, WINDOW_PARTS};
@@ -63,12 +63,14 @@ impl RecentOutcomes<'_> {
 
     pub(super) fn has_recovered(&self, from: &Assessment) -> bool {
         let minutes = self.minutes.harmed(self.operation, from.criterion.threshold);
-        from.criterion.has_recovered(&minutes, from.requests)
+        // A service that has fallen silent shows no recovery.
+        self.minutes.operations.contains_key(&self.operation.without_name())
+            && from.criterion.has_recovered(&minutes, from.requests)
     }
 
     pub(super) fn harmed_filter(&self, window: &Assessment) -> SpanFilter {
         request_filter().and(match (self.symptom, window.criterion.threshold) {
-            (AnomalySymptom::Slower, Some(nanos)) => longer_than(nanos as u64).and(!failed()),
+            (AnomalySymptom::Slower, Some(nanos)) => longer_than(bucket_start(nanos)).and(!failed()),
             (AnomalySymptom::Failing, _) => failed(),
             _ => SpanFilter::All,
         })

@@ -5,7 +5,7 @@ use super::baseline::Baseline;
 use super::causes::{Cause, InspectedRequests};
 use super::incident::HarmReport;
 use super::outcomes::OutcomeTable;
-use super::severity::{MIN_HARMED_REQUESTS, Severity, lowest_threshold};
+use super::severity::{LONGEST_WINDOW, MIN_HARMED_REQUESTS, Severity, lowest_threshold};
 use super::{Evaluation, HOUR, INCIDENT_HISTORY};
 use crate::operation_scan::RARE_NAME_SPANS;
 use crate::silence::EXPORT_DELAY;
@@ -137,6 +137,17 @@ impl OpenHarms {
         Ok(())
     }
 
+    fn close(&mut self, key: &HarmKey) {
+        // It has the onset of this harm.
+        self.baselines.remove(key);
+        // Another team's incident can keep the sum of a gateway's operations harmed.
+        if let Some(closed) = self.harms.remove(key)
+            && let Some(whole) = self.harms.get_mut(&(key.0, key.1.without_name()))
+        {
+            whole.causes.retain(|suspect, _| !closed.causes.contains_key(suspect));
+        }
+    }
+
     /// Changes nothing if a query fails.
     fn update_harm(
         &mut self,
@@ -151,9 +162,7 @@ impl OpenHarms {
         let confirmed = known.map(|harm| harm.peak_severity);
         let Some(window) = recent.assess(evaluation, baseline, confirmed)? else {
             if known.is_some_and(|harm| recent.has_recovered(&harm.latest)) {
-                self.harms.remove(key);
-                // It has the onset of this harm.
-                self.baselines.remove(key);
+                self.close(key);
             }
             return Ok(());
         };
@@ -165,11 +174,14 @@ impl OpenHarms {
             inspected: window,
             causes: BTreeMap::new(),
         });
-        harm.latest = window;
-        harm.peak_severity = harm.peak_severity.max(window.severity);
-        // If only longer windows are still harmed, the newest examples may be usual ones with another cause.
-        let is_due = window.minutes <= harm.inspected.minutes
-            && evaluation.time_since(harm.inspected.range.end) >= INSPECTION_INTERVAL;
+        harm.record(window);
+        // While only longer windows are still harmed, the newest examples may be usual ones with another cause.
+        let interval = if window.minutes <= harm.inspected.minutes {
+            INSPECTION_INTERVAL
+        } else {
+            LONGEST_WINDOW
+        };
+        let is_due = evaluation.time_since(harm.inspected.range.end) >= interval;
         if Some(window.severity) > confirmed || is_due {
             harm.inspect(evaluation, recent)?;
         }
@@ -203,6 +215,18 @@ fn select_candidates(symptom: AnomalySymptom, minutes: &OutcomeTable) -> Vec<Har
 }
 
 impl Harm {
+    /// Severities fall only well below the critical harm, so that harm near it pages once.
+    fn record(&mut self, window: Assessment) {
+        self.latest = window;
+        self.peak_severity = self.peak_severity.max(window.severity);
+        if window.criterion.relative_harm(window.requests) < 0.5 {
+            self.peak_severity = Severity::Warning;
+            self.causes
+                .values_mut()
+                .for_each(|(_, severity)| *severity = Severity::Warning);
+        }
+    }
+
     /// Attributes the latest window to a cause.
     fn inspect(&mut self, evaluation: &Evaluation<'_>, recent: &RecentOutcomes<'_>) -> Result<(), QueryError> {
         let window = self.latest;

@@ -13,6 +13,8 @@ use std::time::Duration;
 
 /// Findings are searched again after this time, or when a notification is due.
 const EXPLANATION_LIFETIME: Duration = Duration::from_mins(10);
+/// A critical incident becomes a warning after this long without critical harm, so that a relapse pages again.
+const DEESCALATION_TIME: Duration = Duration::from_mins(10);
 
 /// Ongoing harm with one cause. Its environment, namespace and suspect stay the same, and each may be empty.
 #[derive(Clone, PartialEq, Debug)]
@@ -47,6 +49,8 @@ pub(super) struct OpenIncidents {
     by_suspect: BTreeMap<Arc<str>, Incident>,
     /// Maps the suspect of each cause to that of its incident. A finding may know better, and blame a host or a caller
     suspects: BTreeMap<Arc<str>, Arc<str>>,
+    /// By the suspect of an incident, within the last [`DEESCALATION_TIME`]
+    last_critical: BTreeMap<Arc<str>, UnixNanos>,
     findings: Vec<AnomalyFinding>,
     explained_at: UnixNanos,
 }
@@ -74,6 +78,8 @@ impl OpenIncidents {
         let mut earlier = std::mem::take(&mut self.by_suspect);
         self.suspects
             .retain(|suspect, _| reports.iter().any(|report| report.cause.suspect == *suspect));
+        self.last_critical
+            .retain(|_, time| evaluation.time_since(*time) < DEESCALATION_TIME);
         for report in reports {
             let explanation = find_explanation(&self.findings, &report);
             let suspect = self.suspects.entry(report.cause.suspect.clone());
@@ -94,6 +100,11 @@ impl OpenIncidents {
                     findings: vec![explanation.unwrap_or(&report.finding).clone()],
                 }
             });
+            if report.severity > Severity::Warning {
+                self.last_critical.insert(suspect.clone(), evaluation.end);
+            } else if !self.last_critical.contains_key(suspect) {
+                incident.severities.clear();
+            }
             if incident.severities.last() < Some(&report.severity) {
                 incident.severities.insert(report.severity);
             }

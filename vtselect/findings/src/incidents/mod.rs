@@ -185,7 +185,11 @@ impl HistoryAccess {
         if now < self.suspended_until.get() {
             return Ok(None);
         }
-        let result = query().inspect_err(|_| self.suspended_until.set(now.saturating_add(HOUR)));
+        let result = query();
+        // Unreachable storage says nothing about the cost.
+        if !matches!(result, Ok(_) | Err(QueryError::Unavailable(_))) {
+            self.suspended_until.set(now.saturating_add(HOUR));
+        }
         result.map(Some)
     }
 }

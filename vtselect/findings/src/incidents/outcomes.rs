@@ -76,6 +76,11 @@ fn bucket_of(nanos: f64) -> u16 {
     (nanos.max(1.0).log2() * BUCKETS_PER_DOUBLING).round() as u16
 }
 
+/// Returns the shortest time that counts as exceeding a threshold.
+pub(super) fn bucket_start(nanos: f64) -> u64 {
+    ((f64::from(bucket_of(nanos)) - 0.5) / BUCKETS_PER_DOUBLING).exp2() as u64
+}
+
 impl OutcomeTable {
     /// Reads the shortest window, in short steps.
     pub(super) fn read_latest(evaluation: &Evaluation<'_>, symptom: AnomalySymptom) -> Result<Self, QueryError> {

@@ -87,7 +87,8 @@ pub(super) fn user_requests(
 ) -> Vec<f64> {
     let is_selected = |series: &&OperationSeries| {
         operation.is_none_or(|operation| operation.intersects(&series.operation))
-            && !series.operation.name.as_deref().is_some_and(is_health_check)
+            && (series.operation.kind == SpanKind::CONSUMER
+                || !series.operation.name.as_deref().is_some_and(is_health_check))
     };
     spans_per_step(all_series.iter().filter(is_selected), steps)
 }

@@ -94,7 +94,7 @@ impl HarmCriterion {
     }
 
     /// Returns the harm as a multiple of the critical one.
-    fn relative_harm(&self, requests: Proportion) -> f64 {
+    pub(super) fn relative_harm(&self, requests: Proportion) -> f64 {
         self.weight * self.added_share(requests) / self.critical_share
     }
 

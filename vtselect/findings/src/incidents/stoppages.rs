@@ -9,6 +9,7 @@ use super::requests::{count_requests, user_requests};
 use super::severity::Severity;
 use super::traffic_loss::{REMAINING_FRACTION, TrafficLoss, find_traffic_losses};
 use super::{Evaluation, HOUR, INCIDENT_HISTORY, MINUTE, round_down, steps_before, steps_between};
+use crate::environment::count_by_environment;
 use crate::operation_scan::merge_rare_names;
 use crate::silence::find_silent_receivers;
 use crate::summary::summarize;
@@ -175,6 +176,8 @@ impl OpenStoppages {
                 since: finding.since,
             };
             cause = earlier.inspect(&evaluation.reader)?.cause;
+        } else if is_environment_renamed(evaluation, finding.since)? {
+            return Ok(());
         }
         // Traffic may return at night, at a small part of its earlier rate.
         let floor = REMAINING_FRACTION.powi(2) * loss.usual_rate;
@@ -197,15 +200,29 @@ impl OpenStoppages {
 }
 
 impl Stoppage {
-    /// True if two minutes since the onset have requests, whether these are new or late.
+    /// True if two consecutive minutes since the onset have requests, whether these are new or late.
     fn has_ended(&self, all_series: &[OperationSeries], steps: TimeSteps) -> bool {
         let counts = user_requests(all_series, steps, self.operation.as_ref());
-        let later = counts
-            .iter()
+        let mut later = counts
+            .windows(2)
             .enumerate()
             .filter(|(step, _)| steps.start(*step) >= self.report.finding.since);
-        later.filter(|(_, count)| **count > self.recovery_rate).count() >= 2
+        later.any(|(_, pair)| pair.iter().all(|count| *count > self.recovery_rate))
     }
+}
+
+/// True if a new environment has at least half of the spans that this one had.
+fn is_environment_renamed(evaluation: &Evaluation<'_>, since: UnixNanos) -> Result<bool, QueryError> {
+    let length = evaluation.time_since(since);
+    let before = steps_before(since.saturating_sub(SCHEDULE_TOLERANCE), length, MINUTE).full_range();
+    let own: f64 = count_by_environment(&evaluation.reader, before)?.values().sum();
+    let all = evaluation.reader.unfiltered();
+    let earlier = count_by_environment(&all, before)?;
+    let later = count_by_environment(&all, steps_before(evaluation.end, length, MINUTE).full_range())?;
+    Ok(own > 0.0
+        && later
+            .iter()
+            .any(|(name, spans)| !earlier.contains_key(name) && 2.0 * spans >= own))
 }
 
 fn is_usual(evaluation: &Evaluation<'_>, loss: &TrafficLoss, since: UnixNanos) -> Result<bool, QueryError> {

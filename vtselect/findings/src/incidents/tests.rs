@@ -299,3 +299,19 @@ fn late_spans_wake_nobody() {
         );
     }
 }
+
+#[test]
+fn a_renamed_environment_has_lost_no_traffic() {
+    let mut shop = Shop::new();
+    shop.spans.extend(traffic_in("live", 0..4, 1, Event::None));
+    shop.assert_alerts(4, &[]);
+}
+
+#[test]
+fn a_lasting_warning_does_not_keep_an_outage_firing() {
+    let mut shop = Shop::new()
+        .with(0..2, 1, Event::Fails)
+        .with(2..12, 1, Event::Takes(200));
+    shop.assert_alerts(2, &[("orders", Outage)]);
+    shop.assert_alerts(12, &[("orders", Warning)]);
+}

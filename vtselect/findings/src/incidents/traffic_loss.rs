@@ -15,6 +15,8 @@ use std::collections::BTreeMap;
 /// Traffic is lost if at most this fraction remains, for this many minutes.
 pub(super) const REMAINING_FRACTION: f64 = 0.2;
 const MIN_LOST_MINUTES: usize = 3;
+/// Before an earlier onset, too few minutes are known to tell steady traffic from a batch.
+const MAX_LOST_MINUTES: usize = 100;
 /// The rate before a loss is that of this many minutes.
 const PRECEDING_MINUTES: usize = 10;
 /// The lost traces must have had this share of all requests. Smaller clients come and go.
@@ -99,7 +101,8 @@ fn busiest_operations(all_series: &[OperationSeries]) -> impl Iterator<Item = Sp
 
 fn find_loss(operation: Option<SpanOperation>, counts: &[f64], first_active_step: usize) -> Option<TrafficLoss> {
     let latest = *counts.last()?;
-    let mut onsets = first_active_step + PRECEDING_MINUTES..=counts.len().checked_sub(MIN_LOST_MINUTES)?;
+    let earliest = (first_active_step + PRECEDING_MINUTES).max(counts.len().saturating_sub(MAX_LOST_MINUTES));
+    let mut onsets = earliest..=counts.len().checked_sub(MIN_LOST_MINUTES)?;
     onsets.find_map(|first_step| {
         let (usual_rate, remaining_rate) = rates_around(counts, first_step);
         let highest = remaining_rate.max(counts[first_step]).max(latest);
