@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Findings are searched again after this time, or when a notification is due.
+/// Findings are searched again after at most this time, or when a notification is due.
 const EXPLANATION_LIFETIME: Duration = Duration::from_mins(10);
 /// A critical incident becomes a warning after this long without critical harm, so that a relapse pages again.
 const DEESCALATION_TIME: Duration = Duration::from_mins(10);
@@ -116,8 +116,10 @@ impl OpenIncidents {
     }
 
     fn refresh_findings(&mut self, evaluation: &Evaluation<'_>, reports: &[HarmReport]) -> Result<(), QueryError> {
-        let is_outdated = evaluation.time_since(self.explained_at) >= EXPLANATION_LIFETIME;
         let needs_findings = |report: &HarmReport| {
+            // A young incident gains evidence quickly.
+            let lifetime = (evaluation.time_since(report.finding.since) / 5).min(EXPLANATION_LIFETIME);
+            let is_outdated = evaluation.time_since(self.explained_at) >= lifetime;
             let incident = self
                 .suspects
                 .get(&report.cause.suspect)
@@ -155,8 +157,12 @@ fn find_explanation<'f>(findings: &'f [AnomalyFinding], report: &HarmReport) -> 
     let fits = |finding: &&AnomalyFinding| symptom_class(finding.symptom).is_some_and(|own| own == class);
     let members = |finding: &'f AnomalyFinding| std::iter::once(finding).chain(&finding.evidence);
     let is_about_suspect = |finding: &&AnomalyFinding| {
-        // Retries turn failures into delays.
-        finding.suspect == *suspect && (fits(finding) || finding.symptom == AnomalySymptom::Failing)
+        // Retries turn failed calls into delays of their caller.
+        let is_retried = class == AnomalySymptom::Slower
+            && finding.symptom == AnomalySymptom::Failing
+            && finding.operation.kind == SpanKind::CLIENT;
+        finding.suspect == *suspect && (fits(finding) || is_retried)
+            || is_retried && finding.operation.service == *suspect
     };
     let is_about_observer = |finding: &&'f AnomalyFinding| {
         members(finding).filter(fits).any(|member| {

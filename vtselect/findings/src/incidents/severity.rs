@@ -22,9 +22,9 @@ const WEAK_EVIDENCE: f64 = 2.5;
 /// A recovery must last for this many one-minute steps, so that a crash loop is one incident.
 const RECOVERY_STEPS: usize = 6;
 
-/// Delays in nanoseconds, and the fraction of a failure that each counts as. Users notice the first, are interrupted by
-/// the second, and give up at the last.
-const DELAY_GRADES: [(f64, f64); 4] = [(50e6, 0.05), (400e6, 0.15), (1e9, 0.35), (3e9, 1.0)];
+/// Delays in nanoseconds, and the fraction of a failure that each counts as. The first is only worth a look. Users are
+/// interrupted by the second, and give up at the last.
+const DELAY_GRADES: [(f64, f64); 4] = [(20e6, 0.05), (400e6, 0.15), (1e9, 0.35), (3e9, 1.0)];
 /// A message may wait in its queue this many times as long as a user waits for a response.
 const QUEUE_PATIENCE: f64 = 400.0;
 /// A delayed request also takes this many times the usual median. Smaller factors occur with daily load.
