@@ -190,8 +190,8 @@ fn only_confirmed_ongoing_findings_become_alerts() {
 #[test]
 fn the_suspect_label_is_neither_empty_nor_unbounded() {
     let alerts = build(&[finding(""), finding(&"é".repeat(10_000))]);
-    assert!(!alerts[0].labels.contains_key("suspect"));
-    assert_eq!(alerts[1].labels["suspect"], "é".repeat(200));
+    assert_eq!(alerts[0].labels["suspect"], "é".repeat(200));
+    assert!(!alerts[1].labels.contains_key("suspect"));
 }
 
 #[test]

@@ -74,10 +74,12 @@ async fn a_rollup_that_queries_have_used_is_dropped_when_a_span_is_superseded() 
         assert!(compare(&engine, plan, &extent).await > 0);
     }
 
+    // A record with a status is final.
     let mut longer = spans
         .into_iter()
-        .find(|span| span.status_code == StatusCode::ERROR)
+        .find(|span| span.status_code == StatusCode::UNSET)
         .unwrap();
+    longer.status_code = StatusCode::ERROR;
     longer.end.0 += 1_000_000_000;
     longer.attributes.push(Attribute::new("retried", true));
     write_spans(&engine, &[longer]).await;
