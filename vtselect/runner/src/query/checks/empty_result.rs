@@ -1,6 +1,7 @@
 //! Explains an empty result that a mistake has probably caused: an attribute that no span has, or a condition on the
 //! roots of traces that have none.
 
+use super::long_spans::{MAX_SPAN_DURATION, long_spans_ending_in};
 use crate::query::QuerySession;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{CaveatReason, QueryError};
@@ -103,8 +104,13 @@ impl QuerySession {
         } else {
             "the last day of the time range"
         };
+        // Searches also match spans that started before their range.
+        let earlier = TimeRange::new(range.start.saturating_sub(MAX_SPAN_DURATION), range.start);
+        let overlaps = long_spans_ending_in(Duration::ZERO, range.start.0, u64::MAX);
         for columns in required_attributes(plan).iter().take(MAX_CHECKED_CONDITIONS) {
-            if self.has_span(range, has_any(columns)).await? {
+            if self.has_span(range, has_any(columns)).await?
+                || self.has_span(earlier, overlaps.clone().and(has_any(columns))).await?
+            {
                 continue;
             }
             // Without any spans, the query is not the cause.
