@@ -38,6 +38,8 @@ pub(super) struct Inspection {
     /// True if more than two thirds of the requests have that cause
     pub(super) is_dominant: bool,
     pub(super) is_entry: bool,
+    /// True if all are in one or two traces, as when a single message is retried
+    pub(super) is_isolated: bool,
     pub(super) requests_per_trace: f64,
 }
 
@@ -56,6 +58,7 @@ impl InspectedRequests<'_> {
     pub(super) fn inspect(&self, reader: &AnalysisReader<'_>) -> Result<Inspection, QueryError> {
         let filter = self.operation.filter().and(self.condition.clone());
         let mut found = reader.search(self.range, filter, TraceOrder::Newest, INSPECTED_TRACES)?;
+        let is_isolated = matches!(found.len(), 1 | 2);
         found.retain(|found| found.span_count <= MAX_SPANS_PER_TRACE);
         let ids = id_filter(SpanField::TraceId, found.iter().map(|found| found.example.trace));
         let spans = reader.unfiltered().spans(TimeRange::ALL, ids, MAX_LOADED_SPANS)?;
@@ -89,6 +92,7 @@ impl InspectedRequests<'_> {
             cause,
             is_dominant: dominant_value(&origins, |origin| Some(suspect_of(origin, &traces))).is_some(),
             is_entry: 2 * entries.count() >= requests.len(),
+            is_isolated,
             requests_per_trace: (all_requests.count() as f64 / found.len().max(1) as f64).max(1.0),
         })
     }

@@ -245,7 +245,7 @@ impl Harm {
             _ if recent.symptom == AnomalySymptom::Slower && recent.operation.kind == SpanKind::CONSUMER => {
                 Severity::Warning
             }
-            severity if inspection.is_entry => severity,
+            severity if inspection.is_entry && !inspection.is_isolated => severity,
             Severity::Warning => return Ok(()),
             // If its callers suffer too, their own harm says so.
             Severity::Critical | Severity::Outage => Severity::Warning,

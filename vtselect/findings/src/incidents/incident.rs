@@ -67,7 +67,8 @@ impl OpenIncidents {
         environment: &Arc<str>,
         mut reports: Vec<HarmReport>,
     ) -> Result<(), QueryError> {
-        reports.sort_by(|a, b| b.severity.cmp(&a.severity).then(b.share.total_cmp(&a.share)));
+        let rank = |report: &HarmReport| (report.severity, report.finding.operation.name.is_some());
+        reports.sort_by(|a, b| rank(b).cmp(&rank(a)).then(b.share.total_cmp(&a.share)));
         if !evaluation.is_production {
             reports
                 .iter_mut()

@@ -315,3 +315,14 @@ fn a_lasting_warning_does_not_keep_an_outage_firing() {
     shop.assert_alerts(2, &[("orders", Outage)]);
     shop.assert_alerts(12, &[("orders", Warning)]);
 }
+
+#[test]
+fn retries_within_one_trace_wake_nobody() {
+    let mut shop = Shop::new().with(0..4, 2, Event::Fails);
+    let failed = shop
+        .spans
+        .iter_mut()
+        .filter(|span| span.status_code == StatusCode::ERROR);
+    failed.for_each(|span| span.trace_id = TraceId([1; 16]));
+    shop.assert_alerts(4, &[("orders", Warning)]);
+}
