@@ -130,7 +130,7 @@ impl OpenIncidents {
         };
         if reports.iter().any(needs_findings) {
             self.explained_at = evaluation.end;
-            self.findings.clear();
+
             let last = UnixNanos(evaluation.end.0.saturating_sub(1));
             let range = TimeRange::new(last.saturating_sub(EXPLANATION_LIFETIME), last);
             self.findings = detect_anomalies(&evaluation.reader, range, DetectionDepth::Notification)?.findings;

@@ -120,7 +120,8 @@ impl HarmCriterion {
         }
         // The first part may have requests from before the onset.
         let later: Proportion = parts.iter().skip(1).copied().sum();
-        Some(if harm < 1.0 || self.added_requests(all) < minutes {
+        // By default, the mildest delay of every request equals the critical harm, and must remain a warning.
+        Some(if harm <= 1.0 || self.added_requests(all) < minutes {
             Severity::Warning
         } else if self.threshold.is_none() && later.fraction() >= OUTAGE_SHARE {
             Severity::Outage
