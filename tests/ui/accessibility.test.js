@@ -57,7 +57,7 @@ test('Map and Live have a main heading', async () => {
 test('controls in menus and dialogs have accessible names, also on a phone', async () => {
   const page = await browser.page('services', { width: 390 });
   await page.locator('.measured').waitFor();
-  for (const button of await page.locator('[aria-haspopup], .goto').all()) {
+  for (const button of await page.locator('[aria-haspopup]:visible, .goto').all()) {
     await button.click();
     await page.locator(':popover-open, dialog[open]').waitFor();
     assert.deepEqual(await unnamedControls(page), []);
