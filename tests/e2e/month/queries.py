@@ -157,7 +157,9 @@ class QueryChecks:
     def _compare_trace_list(self, order: str, key: Callable[[Span], int]) -> None:
         traces = self.client.ui_page("traces", order=order, limit=PAGE_SIZE)["traces"]
         actual = [(trace["trace_id"], trace["spans"]) for trace in traces]
-        expected = [(trace_id, len(self.ledger.trace(trace_id))) for trace_id in self._top_traces(self.spans, key)]
+        started = self.ledger.spans(self.client.tenant, 0, self.client.end)
+        overlapping = [span for span in started if span.start + span.duration >= self.client.start]
+        expected = [(trace_id, len(self.ledger.trace(trace_id))) for trace_id in self._top_traces(overlapping, key)]
         assert_same_items(enumerate(actual), enumerate(expected))
 
     def _count_by(self, key: Callable[[Span], Hashable]) -> Counter:
