@@ -1,5 +1,6 @@
 //! Identifies the caller of a query.
 
+use super::QueryScope;
 use crate::access::{Permission, Principal, UserName};
 use crate::http::PeerAddr;
 use crate::tenancy::TenantPattern;
@@ -16,6 +17,7 @@ pub struct QueryCaller {
     pub client: Option<SocketAddr>,
     /// True if there may be tenants about which the caller must not learn anything.
     pub is_tenant_restricted: bool,
+    pub scope: QueryScope,
 }
 
 impl QueryCaller {
@@ -30,6 +32,7 @@ impl QueryCaller {
             is_tenant_restricted: extensions
                 .get::<Principal>()
                 .is_some_and(|principal| !sees_all(principal)),
+            scope: extensions.get::<QueryScope>().cloned().unwrap_or_default(),
         }
     }
 }

@@ -3,9 +3,11 @@
 
 mod caller;
 mod routes;
+mod scope;
 
 pub use caller::QueryCaller;
 pub use routes::{queries_openapi, queries_router};
+pub use scope::{MemberSelection, QueryScope};
 
 use crate::api::queries::RunningQueryInfo;
 use common_model::ids::TenantId;

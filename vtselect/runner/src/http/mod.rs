@@ -5,6 +5,7 @@ mod body;
 mod caveats;
 mod cost;
 pub mod json;
+mod mirrors;
 mod misspelled_params;
 pub mod openapi;
 mod params;
@@ -13,6 +14,8 @@ mod response;
 pub use body::{read_body, track_body_memory};
 pub use caveats::{add_caveat_headers, mark_partial, request_caveats, track_caveats};
 pub use cost::{add_cost_headers, track_cost};
+pub(crate) use mirrors::UsedMirrors;
+pub use mirrors::add_mirror_header;
 pub use params::UrlParams;
 pub use response::{
     JSON_CONTENT_TYPE, RESPONSE_MEMORY_PURPOSE, ResponseBody, ResponseRenderer, ResponseWriter, resource_groups,

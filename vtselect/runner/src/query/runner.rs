@@ -3,6 +3,7 @@
 use super::admission::{AdmissionPermit, QueryAdmission};
 use super::checks::ResultContents;
 use super::downsampling_client::DownsamplingClient;
+use super::federation::{Federation, UnionSource};
 use super::messages::MessageLinkSource;
 use super::{AllowPartial, GigabytePrice, ParamError, QuerySession, ResultKind, parse_allow_partial};
 use crate::http::{ResponseRenderer, UrlParams, track_caveats, track_cost};
@@ -15,7 +16,7 @@ use common_plan::contract::{
 };
 use common_plan::query::{QueryPlan, QueryResult, QueryShape};
 use common_plan::schedule::QueryThreadPool;
-use common_server::running_queries::{QueryCaller, RunningQueries};
+use common_server::running_queries::{MemberSelection, QueryCaller, RunningQueries};
 use common_server::tenancy::TenantLimiter;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use std::sync::atomic::AtomicBool;
@@ -25,7 +26,13 @@ use vtselect_genai::ModelPrices;
 
 /// Runs plans on a source within the configured limits. Shared by all query APIs.
 pub struct QueryRunner {
+    /// The storage of this deployment.
     source: Arc<dyn SpanSource>,
+    /// Set if other deployments or an archive are configured.
+    federation: OnceLock<Arc<Federation>>,
+    /// Serves the other requests for several tenants.
+    local_federation: Arc<Federation>,
+    max_links: u64,
     pool: Arc<QueryThreadPool>,
     queries: Arc<RunningQueries>,
     admission: QueryAdmission,
@@ -123,7 +130,10 @@ impl QueryRunner {
             "memory limit for all queries, in bytes"
         );
         Self {
-            source: Arc::new(MessageLinkSource::new(source, options.max_links)),
+            federation: OnceLock::new(),
+            local_federation: Arc::new(Federation::local(source.clone())),
+            source,
+            max_links: options.max_links,
             pool,
             queries: RunningQueries::new(),
             admission: QueryAdmission::new(options.max_concurrent, options.max_queue_duration),
@@ -145,6 +155,11 @@ impl QueryRunner {
     /// Sets the per-tenant limits, if any.
     pub fn with_quotas(self, quotas: Option<Arc<TenantLimiter>>) -> Self {
         Self { quotas, ..self }
+    }
+
+    /// Sets the members that all later queries may read. Only the first call has an effect.
+    pub fn set_federation(&self, federation: Arc<Federation>) {
+        self.federation.get_or_init(|| federation);
     }
 
     /// Sets the model prices that all later queries use to compute costs. Only the first call has an effect.
@@ -242,6 +257,9 @@ impl QueryRunner {
         plan: QueryPlan,
         hints: PlanHints,
     ) -> Result<QueryRunOutput, QueryError> {
+        if let QueryShape::TracesById(ids) = &plan.shape {
+            session.open_traces(ids);
+        }
         let search = matches!(plan.shape, QueryShape::Search { .. } | QueryShape::Summaries(_)).then(|| plan.clone());
         let result = session.execute_with_hints(plan, hints).await?;
         if let Some(plan) = &search {
@@ -299,9 +317,15 @@ impl QueryRunner {
         track_caveats(context.caveats());
         track_cost(context.cost());
         let max_spans_per_trace = Some(self.max_spans_per_trace).filter(|_| request.allow_partial != Some(false));
+        let union = self.union_for(tenant, &request);
+        let source: Arc<dyn SpanSource> = match &union {
+            Some(union) => union.clone(),
+            None => self.source.clone(),
+        };
         let QueryRequest { caller, text, .. } = request;
         QuerySession {
-            source: self.source.clone(),
+            source: Arc::new(MessageLinkSource::new(source, self.max_links)),
+            union,
             pool: self.pool.clone(),
             tenant,
             hides_scan_stats: caller.is_tenant_restricted,
@@ -322,6 +346,17 @@ impl QueryRunner {
             is_restricted: false,
             is_completed: AtomicBool::new(false),
         }
+    }
+
+    /// Returns `None` if the request reads only one tenant of this deployment.
+    fn union_for(&self, tenant: TenantId, request: &QueryRequest) -> Option<Arc<UnionSource>> {
+        let scope = &request.caller.scope;
+        let federation = match (&scope.members, self.federation.get()) {
+            (MemberSelection::All | MemberSelection::Named(_), Some(federation)) => federation,
+            (MemberSelection::All | MemberSelection::Local, _) if scope.other_tenants.is_empty() => return None,
+            _ => &self.local_federation,
+        };
+        Some(Arc::new(UnionSource::new(federation.clone(), tenant, request)))
     }
 
     /// Waits for admission, first under the tenant's concurrency limit and then under the global one.

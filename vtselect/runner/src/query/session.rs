@@ -4,6 +4,7 @@
 use super::admission::AdmissionPermit;
 use super::downsampling_client::DownsamplingClient;
 use super::duplicate_calls::DuplicateLookup;
+use super::federation::UnionSource;
 use crate::http::ResponseRenderer;
 use common_model::ids::{TenantId, TraceId};
 use common_model::span::sampling::SamplingRules;
@@ -28,6 +29,8 @@ use vtselect_genai::{ModelPrices, UsageKeys};
 /// or the client disconnected.
 pub struct QuerySession {
     pub(super) source: Arc<dyn SpanSource>,
+    /// The source below `source`, if the request may read several tenants or deployments.
+    pub(super) union: Option<Arc<UnionSource>>,
     pub(super) pool: Arc<QueryThreadPool>,
     pub(super) tenant: TenantId,
     pub(super) hides_scan_stats: bool,
@@ -134,6 +137,14 @@ impl QuerySession {
             }),
             ..self.context.options()
         });
+    }
+
+    /// Declares that the client has asked for these traces by id. Later plans that read only them are *lookups*, which
+    /// also consult archives and all mirrors. The rows of a lookup may therefore repeat a span.
+    pub fn open_traces(&self, ids: &[TraceId]) {
+        if let Some(union) = &self.union {
+            union.open_traces(ids);
+        }
     }
 
     /// Runs all later plans in `context`, which must belong to the same query. Returns the previous context.

@@ -15,7 +15,6 @@
 //! | `turns` | Limits the number of responses with groups that are held at a time |
 //! | `zone` | Prefers replicas in the zone of this node |
 //! | `sent_rows` | Tracks rows that were forwarded early, so that another node can take over |
-//! | `memory_size` | Estimates the memory that a result uses |
 //! | `health`, `plans` | Track node health and cache the assignment of slots to nodes |
 //! | `tiered` | Skips lost replicas of partitions that are in object storage |
 //! | `verification` | Reports known duplicates and differences between replicas |
@@ -26,7 +25,6 @@ mod extent_reader;
 mod health;
 mod hedge;
 mod latency;
-mod memory_size;
 mod plans;
 mod response_buffer;
 mod search;

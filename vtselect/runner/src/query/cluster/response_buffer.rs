@@ -2,9 +2,9 @@
 //! Only rows are forwarded earlier, once there are too many to buffer. Their hashes are recorded, so that they can be
 //! dropped when the replacement node sends them again.
 
-use super::memory_size;
 use super::sent_rows::{DeliveredRows, SentRows};
 use super::turns::{ResponseTurn, ResponseTurns};
+use crate::query::memory_size;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::{QueryResult, ResultRowBatch, ScanStats};
 use tokio::sync::mpsc;

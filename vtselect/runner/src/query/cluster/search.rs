@@ -1,8 +1,8 @@
 //! Two-phase trace search: nodes rank their matches, then the best traces are fetched in full.
 
 use super::extent_reader::{ExtentReader, FanoutContext};
-use super::memory_size::result_bytes;
 use super::response_buffer::{RESULT_CHANNEL_CAPACITY, ResultChunk, ResultReservation};
+use crate::query::memory_size::result_bytes;
 use common_cluster::{Extent, Slot, SlotSet};
 use common_model::ids::TraceId;
 use common_plan::contract::QueryError;

@@ -7,15 +7,13 @@
 use crate::query::cluster::extent_reader::{ExtentReader, FanoutContext};
 use crate::query::cluster::response_buffer::ResultReservation;
 use crate::query::cluster::search::{merge_chunks, rank_traces, slots_of_traces};
+use crate::query::fetched_traces::TRACES_PER_BATCH;
 use common_cluster::Extent;
 use common_model::ids::{TenantId, TraceId};
 use common_plan::contract::QueryError;
 use common_plan::query::{QueryPlan, QueryResult, RankedTrace, ScanStats, TraceOrder};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-
-/// Large enough to amortize the round trip to the storage nodes.
-const TRACES_PER_BATCH: usize = 512;
 
 /// Reads the highest-ranked candidates of a plan in batches.
 pub(super) struct CandidateReader {

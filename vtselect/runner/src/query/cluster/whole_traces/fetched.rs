@@ -2,24 +2,17 @@
 
 use super::candidates::CandidateReader;
 use crate::query::cluster::extent_reader::FanoutContext;
+use crate::query::fetched_traces::{compile_grouping, run_blocking, sort_key};
 use common_cluster::Extent;
-use common_model::span::{Span, Trace};
-use common_plan::contract::{QueryContext, QueryError};
-use common_plan::query::graph::add_trace_calls;
-use common_plan::query::traces::{
-    CompiledSpanGroupsQuery, CompiledTraceQuery, SearchRange, SummariesQuery, TraceHorizon, TraceSummary,
-};
-use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape, TraceOrder, eval};
-use std::cmp::Reverse;
+use common_plan::contract::QueryError;
+use common_plan::query::traces::{CompiledTraceQuery, SearchRange, SummariesQuery, TraceHorizon, TraceSummary};
+use common_plan::query::{QueryPlan, QueryResult, QueryShape, TraceOrder};
 use std::sync::Arc;
 
 /// Minimum number of candidates that are read in the first round.
 const INITIAL_CANDIDATES: usize = 64;
 /// Factor by which the number of candidates grows after a round with too few matches.
 const CANDIDATE_GROWTH_FACTOR: usize = 8;
-
-/// Adds a trace to the groups of a plan.
-type TraceGrouper = Arc<dyn Fn(&Trace, &mut AggregateGroups) -> Result<(), QueryError> + Send + Sync>;
 
 /// Evaluates every trace of `extent` that could contribute to the result, and sends that result.
 pub(super) async fn evaluate_candidates(
@@ -69,7 +62,7 @@ pub(super) async fn summarize(
             summaries.collect::<Vec<TraceSummary>>()
         };
         found.extend(run_blocking(summarize).await?);
-        found.sort_by_key(|summary| (Reverse(summary.rank), summary.trace_id));
+        found.sort_by_key(sort_key);
         found.truncate(query.limit);
     }
     Ok(found)
@@ -100,38 +93,4 @@ pub(super) async fn send_groups(
             .await?;
     }
     Ok(())
-}
-
-/// Returns the plan's empty groups, and the function that fills them.
-fn compile_grouping(
-    plan: &QueryPlan,
-    horizon: TraceHorizon,
-    context: QueryContext,
-) -> Result<(AggregateGroups, TraceGrouper), QueryError> {
-    let range = plan.range;
-    match &plan.shape {
-        QueryShape::SpanGroups(query) => {
-            let grouping = CompiledSpanGroupsQuery::new(&plan.filter, query, context.sampling_rules())?;
-            let add_trace: TraceGrouper = Arc::new(move |trace: &Trace, groups: &mut AggregateGroups| {
-                grouping.add_trace(&horizon.apply(trace), range, groups, &context);
-                Ok(())
-            });
-            Ok((query.empty_groups(), add_trace))
-        }
-        QueryShape::ServiceGraph(query) => {
-            let filter = plan.filter.compile()?;
-            let graph_query = query.clone();
-            let add_trace: TraceGrouper = Arc::new(move |trace: &Trace, groups: &mut AggregateGroups| {
-                let is_match = |span: &Span| range.contains(span.start) && eval::matches(&filter, span);
-                add_trace_calls(&graph_query, trace, &is_match, groups, &context)
-            });
-            Ok((query.empty_groups(), add_trace))
-        }
-        _ => Err(QueryError::Invalid("the plan does not group whole traces".into())),
-    }
-}
-
-async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, QueryError> {
-    let outcome = tokio::task::spawn_blocking(work).await;
-    outcome.map_err(|error| QueryError::Storage(error.to_string()))
 }

@@ -16,14 +16,18 @@ use common_plan::query::parts::{HiddenSpans, HiddenTraces, RestrictedQuery, Trac
 use common_plan::query::{QueryPlan, QueryShape};
 use std::sync::Arc;
 
-/// Evaluates `plan`, whose shape is `grouping`, and sends its result.
+/// Evaluates `plan`, whose shape is `grouping` or a restriction of it, and sends its result.
 pub(super) async fn evaluate(
     fanout: &FanoutContext,
     plan: &QueryPlan,
     grouping: &TraceGrouping,
     reads: &NodeReads,
 ) -> Result<(), Interruption> {
-    let split = SplitParts::load(fanout, reads, plan, plan.range).await?;
+    let unrestricted = QueryPlan {
+        shape: grouping.to_shape(),
+        ..plan.clone()
+    };
+    let split = SplitParts::load(fanout, reads, &unrestricted, plan.range).await?;
     let is_graph = matches!(grouping, TraceGrouping::Calls(_));
     let (crossing, scopes, retries) = if is_graph {
         let scopes = calls::scopes(&split);
@@ -83,6 +87,8 @@ impl WorkDivision<'_> {
         if trace_count(&hidden) + trace_count(&retries) <= MAX_TRACES_PER_REQUEST {
             hidden.extend(retries);
         }
+        // A federating node hides the traces that continue in its other members.
+        hidden.extend(plan.take_hidden_spans());
         if !hidden.is_empty() {
             let grouping = self.grouping.clone();
             plan.shape = QueryShape::Restricted(RestrictedQuery { grouping, hidden });

@@ -89,6 +89,7 @@ async fn evaluate(fanout: &FanoutContext, plan: &QueryPlan, reads: &NodeReads) -
         QueryShape::Summaries(query) => return summaries::evaluate(fanout, plan, query, reads).await,
         QueryShape::SpanGroups(query) => TraceGrouping::Spans(query.clone()),
         QueryShape::ServiceGraph(query) => TraceGrouping::Calls(query.clone()),
+        QueryShape::Restricted(query) => query.grouping.clone(),
         _ => return Err(QueryError::Invalid("the plan cannot be evaluated in parts".into()).into()),
     };
     groups::evaluate(fanout, plan, &grouping, reads).await

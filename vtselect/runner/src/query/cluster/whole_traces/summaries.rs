@@ -8,20 +8,17 @@ use super::parts::SplitParts;
 use super::reads::NodeReads;
 use super::{Interruption, fetched};
 use crate::query::cluster::extent_reader::FanoutContext;
+use crate::query::fetched_traces::{LIMIT_GROWTH_FACTOR, candidates_from_rank, sort_key};
 use common_cluster::Slot;
 use common_model::ids::TraceId;
-use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::parts::TimeRanges;
-use common_plan::query::traces::{SearchRange, SummariesQuery, TraceHorizon, TraceSummary};
-use common_plan::query::{Column, Predicate, QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter, TraceOrder};
+use common_plan::query::traces::{SummariesQuery, TraceHorizon, TraceSummary};
+use common_plan::query::{QueryPlan, QueryResult, QueryShape};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// Factor by which the nodes' limit grows if too many of their matches were fragments of crossing traces.
-const LIMIT_GROWTH_FACTOR: usize = 4;
 
 /// Evaluates `plan`, whose shape is `query`, and sends its result.
 pub(super) async fn evaluate(
@@ -69,10 +66,6 @@ pub(super) async fn evaluate(
     }
 }
 
-fn sort_key(summary: &TraceSummary) -> (Reverse<u64>, TraceId) {
-    (Reverse(summary.rank), summary.trace_id)
-}
-
 /// Returns the traces that must be fetched because they cross and could reach `min_rank`, and the nodes' horizon.
 async fn find_crossing(
     fanout: &FanoutContext,
@@ -82,19 +75,7 @@ async fn find_crossing(
     reads: &NodeReads,
     found: &[TraceSummary],
 ) -> Result<(BTreeSet<TraceId>, TraceHorizon), Interruption> {
-    let mut range = SearchRange::for_plan(plan, &fanout.output.context);
-    let mut filter = plan.candidate_filter().into_owned();
-    match query.order {
-        TraceOrder::Newest if min_rank < plan.range.start.0 => {}
-        TraceOrder::Newest => range = TimeRange::new(UnixNanos(min_rank), plan.range.end).into(),
-        TraceOrder::Slowest => {
-            let long_enough = Predicate::Int {
-                min: min_rank.into(),
-                max: u64::MAX.into(),
-            };
-            filter = filter.and(SpanFilter::Test(Column::Field(SpanField::Duration), long_enough));
-        }
-    }
+    let (range, filter) = candidates_from_rank(plan, query.order, min_rank, &fanout.output.context);
     let split = SplitParts::load(fanout, reads, plan, range.times).await?;
     let mut scopes = split.candidate_scopes(&filter, range);
     if query.stages.is_empty() && !plan.filter.needs_trace() {

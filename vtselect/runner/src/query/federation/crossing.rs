@@ -1,0 +1,118 @@
+//! Finds and fetches crossing traces. Each target lists some of its traces, and the others look them up.
+
+use super::fanout::Fanout;
+use crate::query::fetched_traces::run_blocking;
+use common_model::ids::TraceId;
+use common_model::time::TimeRange;
+use common_plan::contract::{CaveatReason, QueryError};
+use common_plan::query::parts::PartQuery;
+use common_plan::query::traces::TraceHorizon;
+use common_plan::query::{QueryPlan, QueryResult, QueryShape, RankedTrace, SpanFilter};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The default of `--storage.maxTraceDuration`. It only affects traces with a root long after their first span.
+const MAX_TRACE_DURATION: Duration = Duration::from_secs(86_400);
+
+/// Limits the work of one plan on crossing traces, which may also take a third of the remaining time. Beyond it, the
+/// targets evaluate their fragments alone.
+#[derive(Clone, Copy, Debug)]
+pub struct CrossingBudget {
+    /// The trace ids that all targets together may list.
+    pub listed_traces: usize,
+    pub fetched_traces: usize,
+}
+
+impl Default for CrossingBudget {
+    fn default() -> Self {
+        Self {
+            // They take 2 MiB of the 3 MiB that an encoded plan may have.
+            listed_traces: 1 << 17,
+            fetched_traces: 1 << 12,
+        }
+    }
+}
+
+/// Trace ids from each target.
+pub(super) type TraceLists = Vec<BTreeSet<TraceId>>;
+
+pub(super) fn horizon(plan: &QueryPlan) -> TraceHorizon {
+    TraceHorizon::new(plan.range, MAX_TRACE_DURATION)
+}
+
+pub(super) fn deadline(fanout: &Fanout) -> Instant {
+    Instant::now() + fanout.context.remaining() / 3
+}
+
+/// Returns `None` if `work` runs out of time or memory.
+pub(super) async fn within_budget<T>(
+    deadline: Instant,
+    work: impl Future<Output = Result<T, QueryError>>,
+) -> Result<Option<T>, QueryError> {
+    match tokio::time::timeout_at(deadline, work).await {
+        // The plan itself is valid, but during an upgrade, older storage nodes reject the search for crossing traces.
+        Err(_) | Ok(Err(QueryError::OverBudget { .. } | QueryError::Invalid(_))) => Ok(None),
+        Ok(outcome) => outcome.map(Some),
+    }
+}
+
+/// Adds the caveat of an exceeded budget, or fails if the request needs an exact result.
+pub(super) fn report_exceeded_budget(fanout: &Fanout) -> Result<(), QueryError> {
+    const MESSAGE: &str = "not all traces could be joined across tenants or members within the limits of one query, so \
+        calls and matches that cross them may be missing or wrong; narrow the time range or the filter";
+    if fanout.must_be_exact {
+        return Err(QueryError::Unavailable(MESSAGE.to_owned()));
+    }
+    fanout.context.caveats().add(CaveatReason::IncompleteTrace, MESSAGE);
+    Ok(())
+}
+
+pub(super) fn to_lists(results: Vec<Option<QueryResult>>) -> Result<TraceLists, QueryError> {
+    let to_list = |result| match result {
+        None => Ok(BTreeSet::new()),
+        Some(QueryResult::TraceIds(ids)) => Ok(BTreeSet::from_iter(ids)),
+        Some(_) => Err(QueryError::unexpected()),
+    };
+    results.into_iter().map(to_list).collect()
+}
+
+/// Returns the listed traces that cross. The lookups ignore windows, because a trace can continue across their ends.
+pub(super) async fn find(fanout: &Fanout, lists: &TraceLists) -> Result<BTreeSet<TraceId>, QueryError> {
+    let fanout = fanout.scoped();
+    let mut plans = Vec::new();
+    for (index, target) in fanout.targets.iter().enumerate() {
+        let ids = listed_by_others(lists, index);
+        fanout
+            .context
+            .reserve(size_of_val(ids.as_slice()), "looking for crossing traces")?;
+        plans.push((!ids.is_empty()).then(|| QueryPlan {
+            tenant: target.tenant,
+            range: TimeRange::ALL,
+            filter: SpanFilter::All,
+            shape: QueryShape::Part(PartQuery::Stored(ids)),
+        }));
+    }
+    let found = to_lists(fanout.collect_each(plans).await?)?;
+    Ok(found.into_iter().flatten().collect())
+}
+
+fn listed_by_others(lists: &TraceLists, target: usize) -> Vec<TraceId> {
+    let others = lists.iter().enumerate().filter(|(index, _)| *index != target);
+    let mut ids: Vec<TraceId> = others.flat_map(|(_, list)| list).copied().collect();
+    ids.sort_unstable();
+    ids.dedup();
+    ids
+}
+
+/// Fetches a batch of traces, and returns what `evaluate` computes from them.
+pub(super) async fn evaluate_batch<T: Send + 'static>(
+    fanout: &Fanout,
+    ids: Vec<TraceId>,
+    evaluate: impl FnOnce(&[RankedTrace]) -> T + Send + 'static,
+) -> Result<T, QueryError> {
+    let mut batch = fanout.scoped();
+    batch.context = batch.context.for_many_traces();
+    let (traces, _) = batch.fetch(ids).await?;
+    run_blocking(move || evaluate(&traces)).await
+}

@@ -1,0 +1,110 @@
+//! Groups the spans or calls of whole traces. A trace cannot be subtracted from a group, so the crossing traces are
+//! evaluated first, and the targets then leave them out.
+
+use super::buffer::MEMORY_PURPOSE;
+use super::crossing::{self, TraceLists};
+use super::fanout::Fanout;
+use crate::query::fetched_traces::{TRACES_PER_BATCH, compile_grouping};
+use common_model::ids::TraceId;
+use common_model::time::TimeRange;
+use common_plan::contract::{QueryError, QueryResultStream};
+use common_plan::query::graph::CHILD_SEARCH_MARGIN;
+use common_plan::query::parts::{HiddenSpans, HiddenTraces, PartQuery, RestrictedQuery, TraceGrouping};
+use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape, RankedTrace, ScanStats, SpanFilter};
+use futures::{StreamExt, stream};
+use std::collections::BTreeSet;
+
+/// Evaluates `plan`, whose shape is `grouping`.
+pub(super) async fn evaluate(
+    fanout: &Fanout,
+    plan: &QueryPlan,
+    grouping: TraceGrouping,
+) -> Result<QueryResultStream, QueryError> {
+    let work = group_crossing_traces(fanout.scoped(), plan);
+    let Some((traces, groups)) = crossing::within_budget(crossing::deadline(fanout), work)
+        .await?
+        .flatten()
+    else {
+        crossing::report_exceeded_budget(fanout)?;
+        return Ok(fanout.stream(fanout.clipped(plan)));
+    };
+    let mut target_plan = plan.clone();
+    if !traces.is_empty() {
+        let hidden = vec![HiddenSpans {
+            starts: plan.range.into(),
+            traces: HiddenTraces::Listed(traces),
+        }];
+        target_plan.shape = QueryShape::Restricted(RestrictedQuery { grouping, hidden });
+    }
+    let stats = ScanStats::default();
+    let own_part = stream::iter([Ok(QueryResult::Groups { groups, stats })]);
+    Ok(own_part.chain(fanout.stream(fanout.clipped(&target_plan))).boxed())
+}
+
+/// Returns the crossing traces and their groups, or `None` if there are too many.
+async fn group_crossing_traces(
+    fanout: Fanout,
+    plan: &QueryPlan,
+) -> Result<Option<(Vec<TraceId>, AggregateGroups)>, QueryError> {
+    let Some(lists) = list_traces(&fanout, plan).await? else {
+        return Ok(None);
+    };
+    let traces = Vec::from_iter(crossing::find(&fanout, &lists).await?);
+    if traces.len() > fanout.budget.fetched_traces {
+        return Ok(None);
+    }
+    let (mut groups, add_trace) = compile_grouping(plan, crossing::horizon(plan), fanout.context.clone())?;
+    for batch in traces.chunks(TRACES_PER_BATCH) {
+        let previous_bytes = groups.memory_bytes();
+        let add_trace = add_trace.clone();
+        let add_batch = move |batch: &[RankedTrace]| {
+            for found in batch {
+                add_trace(&found.trace, &mut groups)?;
+            }
+            Ok::<_, QueryError>(groups)
+        };
+        groups = crossing::evaluate_batch(&fanout, batch.to_vec(), add_batch).await??;
+        let growth = groups.memory_bytes().saturating_sub(previous_bytes);
+        fanout.context.reserve(growth, MEMORY_PURPOSE)?;
+    }
+    Ok(Some((traces, groups)))
+}
+
+/// Lists the traces that may cross, or returns `None` if there are too many.
+///
+/// If all candidates of the plan could be fetched, they are the list. Otherwise it has the traces that lack their root
+/// in some target, which are few in any range unless many traces cross. Both are requested in the same round trip.
+async fn list_traces(fanout: &Fanout, plan: &QueryPlan) -> Result<Option<TraceLists>, QueryError> {
+    let max_candidates = fanout.budget.fetched_traces.min(fanout.budget.listed_traces);
+    let max_rootless = fanout.budget.listed_traces;
+    let candidates = QueryPlan {
+        filter: plan.candidate_filter().into_owned(),
+        shape: QueryShape::Part(PartQuery::Matching { limit: max_candidates }),
+        ..plan.clone()
+    };
+    let range = TimeRange::new(
+        plan.range.start.saturating_sub(CHILD_SEARCH_MARGIN),
+        plan.range.end.saturating_add(CHILD_SEARCH_MARGIN),
+    );
+    let rootless = QueryPlan {
+        tenant: plan.tenant,
+        range,
+        filter: SpanFilter::All,
+        shape: QueryShape::Part(PartQuery::Rootless {
+            starts: range.into(),
+            limit: max_rootless,
+        }),
+    };
+    let (candidates, rootless) = tokio::try_join!(
+        fanout.collect_each(fanout.clipped(&candidates)),
+        fanout.collect_each(fanout.unclipped(&rootless)),
+    )?;
+    for (results, limit) in [(candidates, max_candidates), (rootless, max_rootless)] {
+        let lists = crossing::to_lists(results)?;
+        let distinct: BTreeSet<&TraceId> = lists.iter().flatten().collect();
+        if distinct.len() <= limit {
+            return Ok(Some(lists));
+        }
+    }
+    Ok(None)
+}
