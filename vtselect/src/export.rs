@@ -74,14 +74,15 @@ async fn export(State(runner): State<Arc<QueryRunner>>, request: Request) -> Res
     let range = parse_time_range(&params, UnixNanos::now())?;
     let audit = AuditContext::from_extensions(&head.extensions);
     audit.record_export();
-    audit.add_detail("tenant", tenant.to_string());
+    let caller = QueryCaller::from_extensions(&head.extensions);
+    audit.add_detail("tenant", caller.scope.format_tenants(tenant));
     // The parameters may be relative times, so record the resolved ones.
     audit.add_detail("start", format_rfc3339(range.start.0.cast_signed()));
     audit.add_detail("end", format_rfc3339(range.end.0.cast_signed() + 1));
     // The filter itself may contain personal data.
     audit.add_detail("filtered", params.get("q").is_some());
     let query_request = QueryRequest {
-        caller: QueryCaller::from_extensions(&head.extensions),
+        caller,
         text: format!("export {}", params.get("q").unwrap_or("{}")),
         kind: ResultKind::Numbers,
         // An export that silently lacks spans is worse than no export.

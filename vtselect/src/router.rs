@@ -22,7 +22,7 @@ use common_base::tls::ServerTls;
 use common_cluster::ClusterView;
 use common_plan::contract::SpanSource;
 use common_plan::schedule::QueryThreadPool;
-use common_server::access::{AccessRequirement, MCP_RESOURCE_PATHS, MCP_TEMPO_PATH, Permission, RoutePermissions};
+use common_server::access::{AccessRequirement, MCP_RESOURCE_PATHS, Permission, RoutePermissions};
 use common_server::http::{GrpcServices, HttpConfig, bind, count_requests};
 use common_server::process::ServerProcess;
 use common_server::running_queries::queries_router;
@@ -36,10 +36,23 @@ use vtselect_runner::query::{DownsamplingClient, QueryRunner};
 /// Base paths of the Jaeger API: the one that VictoriaTraces uses, and a short one.
 const JAEGER_BASE_PATHS: [&str; 2] = ["/select/jaeger", "/jaeger"];
 
+/// For the routes that read one tenant of this deployment.
+const LOCAL_SELECT: AccessRequirement = AccessRequirement::Permission(Permission::Select);
+
 /// The permission that each path of the query APIs requires.
 pub const REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
-    ("/select", AccessRequirement::Permission(Permission::Select)),
-    ("/jaeger", AccessRequirement::Permission(Permission::Select)),
+    ("/select", AccessRequirement::MultiTenantSelect),
+    ("/jaeger", AccessRequirement::MultiTenantSelect),
+    ("/select/usage", LOCAL_SELECT),
+    ("/select/tenant_ids", LOCAL_SELECT),
+    ("/select/alerts", LOCAL_SELECT),
+    // These handlers check `Permission::Archive` themselves, because it is needed only if there is an archive.
+    ("/select/archive", LOCAL_SELECT),
+    ("/select/jaeger/api/archive", LOCAL_SELECT),
+    ("/jaeger/api/archive", LOCAL_SELECT),
+    ("/jaeger.api_v2.QueryService/ArchiveTrace", LOCAL_SELECT),
+    ("/select/plan", AccessRequirement::Permission(Permission::Federate)),
+    ("/select/federation", AccessRequirement::Permission(Permission::Admin)),
     ("/select/ui/status", AccessRequirement::Permission(Permission::Admin)),
     (erase::BASE, AccessRequirement::Permission(Permission::Erase)),
     (retention::BASE, AccessRequirement::Permission(Permission::Admin)),
@@ -50,39 +63,24 @@ pub const REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
     ("/ui", AccessRequirement::Public),
     ("/select/vmui", AccessRequirement::Public),
     ("/select/ui/session", AccessRequirement::Public),
-    (
-        "/jaeger.api_v2.QueryService",
-        AccessRequirement::Permission(Permission::Select),
-    ),
-    (
-        "/jaeger.api_v3.QueryService",
-        AccessRequirement::Permission(Permission::Select),
-    ),
-    (
-        "/jaeger.api_v3.Capabilities",
-        AccessRequirement::Permission(Permission::Select),
-    ),
-    (
-        "/jaeger.storage.v2.TraceReader",
-        AccessRequirement::Permission(Permission::Select),
-    ),
+    ("/jaeger.api_v2.QueryService", AccessRequirement::MultiTenantSelect),
+    ("/jaeger.api_v3.QueryService", AccessRequirement::MultiTenantSelect),
+    ("/jaeger.api_v3.Capabilities", AccessRequirement::MultiTenantSelect),
+    ("/jaeger.storage.v2.TraceReader", AccessRequirement::MultiTenantSelect),
     (
         "/jaeger.storage.v2.DependencyReader",
-        AccessRequirement::Permission(Permission::Select),
+        AccessRequirement::MultiTenantSelect,
     ),
-    (
-        "/jaeger.storage.v2.Capabilities",
-        AccessRequirement::Permission(Permission::Select),
-    ),
-    ("/select/tempo", AccessRequirement::MultiTenantSelect),
-    (MCP_TEMPO_PATH, AccessRequirement::Permission(Permission::Select)),
+    ("/jaeger.storage.v2.Capabilities", AccessRequirement::MultiTenantSelect),
     (well_known::BASE_PATH, AccessRequirement::Public),
     ("/tempopb.StreamingQuerier", AccessRequirement::MultiTenantSelect),
 ];
 
 /// Additional entries for the dedicated Jaeger port.
-const JAEGER_REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] =
-    &[("/api", AccessRequirement::Permission(Permission::Select))];
+const JAEGER_REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
+    ("/api", AccessRequirement::MultiTenantSelect),
+    ("/api/archive", LOCAL_SELECT),
+];
 
 /// The query APIs of one listener, which serves HTTP and gRPC on the same port.
 pub struct QueryApis {
@@ -202,8 +200,10 @@ pub fn query_apis(
     let prometheus = Arc::new(PrometheusApi::new(config, runner.clone()));
     QueryApis {
         http: routes(config, runner.clone(), prometheus.clone()),
-        grpc: jaeger::grpc::register_services(GrpcServices::default(), JaegerApi::new(config, runner.clone()))
-            .with(streaming),
+        grpc: jaeger::grpc::register_services(
+            GrpcServices::default().with(streaming),
+            JaegerApi::new(config, runner.clone()),
+        ),
         runner,
         prometheus,
         config: config.clone(),

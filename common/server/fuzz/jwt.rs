@@ -63,7 +63,7 @@ impl JwtChecker {
         let access = runtime.block_on(async { config.load(ClusterSecrets::default()).unwrap() });
         let permissions = RoutePermissions::new(&[("/x", AccessRequirement::Permission(Permission::Select))]);
         Self {
-            gate: access.gate(permissions, None).unwrap(),
+            gate: access.gate(permissions, None),
             provider_key,
             other_key: Ed25519KeyPair::from_seed_unchecked(&[2; 32]).unwrap(),
             runtime,

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 use vtselect_findings::AnalysisReader;
 use vtselect_findings::trace::TraceReader;
-use vtselect_runner::http::UrlParams;
+use vtselect_runner::http::{UrlParams, request_caveats};
 use vtselect_runner::query::{QueryRequest, QueryRunner, QuerySession, ResultKind};
 use vtselect_traceql::ast::TraceQlQuery;
 
@@ -64,6 +64,8 @@ pub(super) async fn run(
     if tool.result_kind == ResultKind::Numbers {
         session.extrapolate();
     }
+    // An agent sees no response headers.
+    session.caveats().include(&request_caveats());
     let session = Arc::new(session);
     // The worker thread keeps the session alive after the client disconnects, so cancel it explicitly.
     let _cancel_guard = session.cancel_guard();

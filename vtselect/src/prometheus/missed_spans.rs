@@ -11,8 +11,9 @@ use super::metric::SpanMetricFamily;
 use super::selection::{KeptLabels, MetricSelection, SelectionWindowFunction};
 use super::session::PromqlSession;
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::contract::PlanHints;
+use common_plan::contract::{PlanHints, QueryCaveats};
 use common_plan::query::SpanFilter;
+use futures::StreamExt as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use vtselect_runner::query::checks::AlertWindow;
@@ -46,17 +47,21 @@ impl MissedSpanCheck {
         Self { end, by_width }
     }
 
-    pub(super) async fn run(self, session: &mut PromqlSession) {
-        let auxiliary = session.query_session().context().auxiliary();
-        let main = session.query_session_mut().replace_context(auxiliary);
+    /// Adds its finding to `caveats`. The older spans that it reads cause no caveats or warnings about labels.
+    pub(super) async fn run(self, session: &PromqlSession, caveats: &QueryCaveats) {
+        let mut checks = Vec::new();
         for (width, selections) in self.by_width {
-            if let Some(window) = AlertWindow::new(TimeRange::new(self.end.saturating_sub(width), self.end))
-                && window.report(misses_spans(session, window, selections).await, main.caveats())
-            {
+            if let Some(window) = AlertWindow::new(TimeRange::new(self.end.saturating_sub(width), self.end)) {
+                let mut session = session.auxiliary();
+                checks.push(async move { (window, misses_spans(&mut session, window, selections).await) });
+            }
+        }
+        let mut outcomes = session.query_session().concurrency().in_order(checks);
+        while let Some((window, outcome)) = outcomes.next().await {
+            if window.report(outcome, caveats) {
                 break;
             }
         }
-        session.query_session_mut().replace_context(main);
     }
 }
 

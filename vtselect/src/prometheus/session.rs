@@ -21,6 +21,7 @@ use common_model::time::TimeRange;
 use common_plan::contract::{CaveatReason, PlanHints, QueryCaveats, QueryContext, QueryError};
 use common_plan::query::{AggregateGroups, CatalogQuery, Column, QueryPlan, QueryResult, QueryShape, SpanFilter};
 use common_plan::schedule::maybe_yield;
+use futures::StreamExt as _;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,6 +41,13 @@ pub(super) struct PromqlSession {
     label_warnings: LabelWarnings,
     /// `None` if all spans count when they start.
     long_spans: Option<LongSpanCounting>,
+}
+
+/// The plans of a selection.
+struct SelectionPlans {
+    prepared: PlannedSelection,
+    /// Set if the selection looks for quiet series.
+    earlier: Option<PlannedSelection>,
 }
 
 /// The groups that storage returned for a selection.
@@ -92,6 +100,17 @@ impl PromqlSession {
         })
     }
 
+    /// See [`QuerySession::auxiliary`]. It also has its own warnings about labels.
+    pub(super) fn auxiliary(&self) -> Self {
+        Self {
+            session: self.session.auxiliary(),
+            attributes: None,
+            shared_plans: self.shared_plans.clone(),
+            label_warnings: LabelWarnings::default(),
+            ..*self
+        }
+    }
+
     pub(super) fn query_session(&self) -> &QuerySession {
         &self.session
     }
@@ -132,31 +151,27 @@ impl PromqlSession {
 
     /// Runs a plan that returns groups, sharing the execution with concurrent requests for the same plan.
     async fn run_shared_plan(
-        &mut self,
+        &self,
         plan: &QueryPlan,
         long_spans: Option<LongSpanCounting>,
     ) -> Result<Arc<SharedPlanResult>, PromApiError> {
-        let context = self.session.context().clone();
-        let shared_plans = self.shared_plans.clone();
+        let context = self.session.context();
         let execute = async {
             // The requests that share the plan must get only the caveats of this plan.
-            let auxiliary = self.session.context().auxiliary();
-            let main = self.session.replace_context(auxiliary);
-            let groups = self.run_group_plan(plan, long_spans, PlanHints::default()).await;
-            let caveats = self.session.replace_context(main).caveats().clone();
-            Ok(SharedPlanResult {
-                groups: groups?,
-                caveats,
-            })
+            let auxiliary = self.auxiliary();
+            let groups = auxiliary.run_group_plan(plan, long_spans, PlanHints::default()).await?;
+            let caveats = auxiliary.caveats().clone();
+            Ok::<_, PromApiError>(SharedPlanResult { groups, caveats })
         };
         // Requests that allow partial results or truncated traces do not share a plan with those that do not.
         let plan_key = format!(
-            "{} {:?} {long_spans:?} {plan:?}",
+            "{:?} {} {:?} {long_spans:?} {plan:?}",
+            self.session.scope(),
             context.is_partial_allowed(),
             context.trace_limit()
         );
         let result = tokio::select! {
-            result = shared_plans.get_or_execute(plan_key, execute) => result?,
+            result = self.shared_plans.get_or_execute(plan_key, execute) => result?,
             ended = context.ended() => return Err(ended.into()),
         };
         context.caveats().include(&result.caveats);
@@ -238,18 +253,31 @@ impl PromqlSession {
 
     /// Returns the series of a selection. Those of a plain selector include the metric name.
     pub(super) async fn select(&mut self, selection: MetricSelection) -> Result<Vec<PromqlSeries>, PromApiError> {
-        let fetched = self.fetch(selection).await?;
+        let plans = self.plan(selection).await?;
+        let fetched = self.fetch(plans).await?;
         self.series(fetched, None).await
     }
 
-    async fn fetch(&mut self, selection: MetricSelection) -> Result<FetchedGroups, PromApiError> {
+    async fn plan(&mut self, selection: MetricSelection) -> Result<SelectionPlans, PromApiError> {
         let earlier = match selection.earlier_selection() {
-            Some(earlier) => Some(Box::new(self.fetch_earlier(earlier).await?)),
+            Some(earlier) => Some(self.prepare(earlier).await?.without_values()),
             None => None,
         };
-        let long_spans = self.long_span_counting(&selection);
         let prepared = self.prepare(selection).await?.for_usage()?;
-        let result = self.run_shared_plan(&prepared.plan, long_spans).await?;
+        Ok(SelectionPlans { prepared, earlier })
+    }
+
+    async fn fetch(&self, plans: SelectionPlans) -> Result<FetchedGroups, PromApiError> {
+        let SelectionPlans { prepared, earlier } = plans;
+        let long_spans = self.long_span_counting(&prepared.selection);
+        let (earlier, result) = self
+            .session
+            .concurrency()
+            .both(
+                Box::pin(self.fetch_earlier(earlier)),
+                Box::pin(self.run_shared_plan(&prepared.plan, long_spans)),
+            )
+            .await?;
         Ok(FetchedGroups {
             prepared,
             result,
@@ -257,14 +285,19 @@ impl PromqlSession {
         })
     }
 
-    async fn fetch_earlier(&mut self, selection: MetricSelection) -> Result<FetchedGroups, PromApiError> {
-        let prepared = self.prepare(selection).await?.without_values();
+    async fn fetch_earlier(
+        &self,
+        prepared: Option<PlannedSelection>,
+    ) -> Result<Option<Box<FetchedGroups>>, PromApiError> {
+        let Some(prepared) = prepared else {
+            return Ok(None);
+        };
         let result = self.run_shared_plan(&prepared.plan, None).await?;
-        Ok(FetchedGroups {
+        Ok(Some(Box::new(FetchedGroups {
             prepared,
             result,
             earlier: None,
-        })
+        })))
     }
 
     async fn series(
@@ -298,11 +331,17 @@ impl PromqlSession {
     /// The series of each selection, with the same span names folded in all of them.
     async fn select_all(&mut self, selections: Vec<MetricSelection>) -> Result<Vec<Vec<PromqlSeries>>, PromApiError> {
         let mut selected = vec![Vec::new(); selections.len()];
+        let mut planned = Vec::new();
+        for selection in selections {
+            planned.push(self.plan(selection).await?);
+        }
+        let fetches = Vec::from_iter(planned.into_iter().map(|plans| self.fetch(plans)));
+        let mut results = self.session.concurrency().in_order(fetches).enumerate();
         // Groups with span names wait until the names of all selections are known.
         let mut waiting = Vec::new();
         let mut reserved = 0;
-        for (index, selection) in selections.into_iter().enumerate() {
-            let fetched = self.fetch(selection).await?;
+        while let Some((index, fetched)) = results.next().await {
+            let fetched = fetched?;
             if self.max_span_names.is_none() || !fetched.prepared.has_span_names() {
                 selected[index] = self.series(fetched, None).await?;
                 continue;
@@ -431,17 +470,25 @@ mod tests {
     use crate::prometheus::testing::api_with_huge_trace;
     use common_memory_store::MemoryStore;
     use common_plan::query::graph::ServiceGraphQuery;
-    use common_server::running_queries::QueryCaller;
+    use common_server::running_queries::{MemberSelection, QueryCaller};
     use vtselect_runner::query::ResultKind;
 
     #[tokio::test]
-    async fn a_strict_request_does_not_share_the_plan_of_a_truncating_one() {
+    async fn only_requests_with_the_same_strictness_and_scope_share_a_plan() {
         let api = api_with_huge_trace(MemoryStore::new());
         let tenant = TenantId::default();
         let mut sessions = Vec::new();
-        for allow_partial in [None, None, Some(false)] {
+        let unknown = MemberSelection::Named(vec!["eu".to_owned()]);
+        for (allow_partial, members) in [
+            (None, MemberSelection::All),
+            (None, MemberSelection::All),
+            (Some(false), MemberSelection::All),
+            (None, unknown),
+        ] {
+            let mut caller = QueryCaller::default();
+            caller.scope.members = members;
             let request = QueryRequest {
-                caller: QueryCaller::default(),
+                caller,
                 text: String::new(),
                 kind: ResultKind::Numbers,
                 allow_partial,
@@ -454,15 +501,17 @@ mod tests {
             filter: SpanFilter::All,
             shape: QueryShape::ServiceGraph(ServiceGraphQuery::summary()),
         };
-        let [first, second, strict] = sessions.get_disjoint_mut([0, 1, 2]).unwrap();
-        // The last two arrive while the first one runs, so with equal keys they would share the next execution.
-        let (first, second, strict) = tokio::join!(
+        let [first, second, strict, scoped] = sessions.get_disjoint_mut([0, 1, 2, 3]).unwrap();
+        // The others arrive while the first one runs, so with equal keys they would share the next execution.
+        let (first, second, strict, scoped) = tokio::join!(
             first.run_shared_plan(&plan, None),
             second.run_shared_plan(&plan, None),
             strict.run_shared_plan(&plan, None),
+            scoped.run_shared_plan(&plan, None),
         );
         assert!(first.unwrap().caveats.truncated_traces().len() == 1);
         assert!(second.unwrap().caveats.truncated_traces().len() == 1);
+        assert!(scoped.is_err_and(|error| error.message.contains("unknown member")));
         assert!(strict.is_err_and(|error| error.message.contains("joining a huge trace")));
     }
 }

@@ -20,7 +20,7 @@ use common_server::api::retention_rules::{
     RulesTrialBody, RulesTrialResponse, SetRulesBody,
 };
 use common_server::audit::AuditContext;
-use common_server::running_queries::QueryCaller;
+use common_server::running_queries::{QueryCaller, QueryScope};
 use common_server::tenancy::tenant_from_headers;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
@@ -39,6 +39,8 @@ pub(super) struct RetentionCaller {
 
 impl RetentionCaller {
     fn from_parts(parts: &Parts) -> Result<Self, RetentionApiError> {
+        QueryScope::reject_lists(&parts.uri, &parts.headers)
+            .map_err(|error| RetentionApiError::bad_request(error.to_string()))?;
         let principal = parts.extensions.get::<Principal>().cloned();
         // If no users are configured, a proxy may restrict its clients by setting their tenant headers.
         if principal.is_none() && tenant_from_headers(&parts.headers).ok() != Some(TenantId::default()) {

@@ -10,7 +10,6 @@ use common_model::time::TimeRange;
 use common_plan::contract::PlanHints;
 use common_plan::query::traces::{SpanSetStage, SummariesQuery, TraceSummary};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
-use common_server::tenancy::OtherTenants;
 use std::sync::Arc;
 use vtselect_runner::query::QuerySession;
 use vtselect_traceql::ast::TraceQlQuery;
@@ -57,7 +56,7 @@ pub(crate) async fn find_trace_summaries(
     options: SummariesQuery,
     hints: PlanHints,
 ) -> Result<Vec<TraceSummary>, QueryApiError<PlainTextFormat>> {
-    let tempo_session = TempoSession::new(session, OtherTenants::default());
+    let tempo_session = TempoSession::new(session);
     let run_search = async {
         let search = TraceQlSearch::new(&links::resolve_links(&tempo_session, tenant, range, query).await?)?;
         let plan = QueryPlan {

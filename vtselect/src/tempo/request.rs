@@ -14,7 +14,7 @@ use common_plan::contract::PlanHints;
 use common_plan::query::scalar::parse_duration;
 use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
 use common_server::running_queries::QueryCaller;
-use common_server::tenancy::{OtherTenants, tenant_from_headers};
+use common_server::tenancy::tenant_from_headers;
 use vtselect_go_formats::duration::{self, DurationError};
 use vtselect_runner::http::UrlParams;
 use vtselect_runner::query::{QueryLanguage, QueryRequest, QueryRunOutput, ResultKind};
@@ -30,8 +30,6 @@ pub(super) struct TempoCall {
     pub(super) wants_protobuf: bool,
     /// True if the response should be compact JSON for LLMs, where the endpoint supports it.
     pub(super) wants_llm_json: bool,
-    /// Additional tenants to query. The results of all tenants are merged.
-    other_tenants: OtherTenants,
     caller: QueryCaller,
     /// The path and query string.
     path_and_query: String,
@@ -50,7 +48,6 @@ impl TempoCall {
             tenant: tenant_from_headers(headers).map_err(|error| TempoApiError::bad_request(error.to_string()))?,
             wants_protobuf: false,
             wants_llm_json: false,
-            other_tenants: extensions.get().cloned().unwrap_or_default(),
             caller: QueryCaller::from_extensions(extensions),
             path_and_query: format!("{path}?{query}"),
         })
@@ -74,7 +71,7 @@ impl TempoCall {
     /// budget.
     pub(super) async fn begin_session(&self, api: &TempoApi) -> Result<TempoSession, TempoApiError> {
         let session = api.runner.begin(self.tenant, None, self.query_request()?).await?;
-        Ok(TempoSession::new(session.truncating(), self.other_tenants.clone()))
+        Ok(TempoSession::new(session.truncating()))
     }
 
     /// Like `begin_session`, for queries that return numbers that the caller relies on.
@@ -91,10 +88,10 @@ impl TempoCall {
         if extrapolates.is_none() {
             session.warn_of_sampling();
         }
-        Ok(TempoSession::new(session, self.other_tenants.clone()))
+        Ok(TempoSession::new(session))
     }
 
-    /// Runs a plan for all tenants of the call. The result can be partial if the request allows that.
+    /// Runs a plan. The result can be partial if the request allows that.
     pub(super) async fn run_plan(&self, api: &TempoApi, plan: QueryPlan) -> Result<QueryRunOutput, TempoApiError> {
         self.run_plan_with_hints(api, plan, PlanHints::default()).await
     }
@@ -106,24 +103,7 @@ impl TempoCall {
         plan: QueryPlan,
         hints: PlanHints,
     ) -> Result<QueryRunOutput, TempoApiError> {
-        let mut merged = api
-            .runner
-            .run_truncating(plan.clone(), self.query_request()?, hints)
-            .await?;
-        for tenant in &self.other_tenants.0 {
-            let tenant_plan = QueryPlan {
-                tenant: *tenant,
-                ..plan.clone()
-            };
-            let output = api
-                .runner
-                .run_truncating(tenant_plan, self.query_request()?, hints)
-                .await?;
-            merged.result.merge(output.result);
-            merged.result.finish(&plan);
-            merged.caveats.include(&output.caveats);
-        }
-        Ok(merged)
+        Ok(api.runner.run_truncating(plan, self.query_request()?, hints).await?)
     }
 
     fn query_request(&self) -> Result<QueryRequest, TempoApiError> {

@@ -106,7 +106,8 @@ impl RunningTempoSearch {
         if let Some(max_duration) = max_duration {
             search = search.with_duration_filter(CompareOp::AtMost, max_duration);
         }
-        let subranges = if delivery == SearchDelivery::Streaming && search.order == TraceOrder::Newest {
+        let is_incremental = delivery == SearchDelivery::Streaming && session.streams_subranges();
+        let subranges = if is_incremental && search.order == TraceOrder::Newest {
             split_search_range(range, UnixNanos::now())
         } else {
             vec![range]

@@ -1,23 +1,16 @@
-//! The query session of a call, which may cover several tenants. Each plan runs once per tenant, and the results are
-//! merged.
+//! The query session of a call. It merges large results on the query thread pool.
 
-use common_model::ids::TraceId;
 use common_plan::contract::{PlanHints, QueryContext, QueryError};
-use common_plan::query::traces::TraceSummary;
-use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape};
+use common_plan::query::{AggregateGroups, QueryPlan, QueryResult};
 use common_plan::schedule::maybe_yield;
-use common_server::tenancy::OtherTenants;
 use futures::StreamExt as _;
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::sync::Arc;
-use vtselect_runner::query::QuerySession;
 use vtselect_runner::query::checks::ResultContents;
+use vtselect_runner::query::{PlanConcurrency, QuerySession};
 
 /// The session of a running call. Dropping it cancels its plans.
 pub(super) struct TempoSession {
     session: Arc<QuerySession>,
-    other_tenants: OtherTenants,
     extrapolates: bool,
 }
 
@@ -25,12 +18,10 @@ pub(super) struct TempoSession {
 const MAX_INLINE_GROUPS: usize = 1 << 10;
 
 impl TempoSession {
-    /// Creates a session that runs each plan for the plan's own tenant and for `other_tenants`.
-    pub(super) fn new(session: impl Into<Arc<QuerySession>>, other_tenants: OtherTenants) -> Self {
+    pub(super) fn new(session: impl Into<Arc<QuerySession>>) -> Self {
         let session = session.into();
         Self {
             session,
-            other_tenants,
             extrapolates: false,
         }
     }
@@ -58,23 +49,14 @@ impl TempoSession {
     ) -> Result<QueryResult, QueryError> {
         let collected = async {
             let mut merged = QueryResult::empty_for(&plan);
-            for tenant in [plan.tenant].iter().chain(&self.other_tenants.0) {
-                let tenant_plan = QueryPlan {
-                    tenant: *tenant,
-                    ..plan.clone()
-                };
-                let mut parts = if self.extrapolates {
-                    self.session.stream_extrapolated(tenant_plan).await?
-                } else {
-                    self.session.stream_with_hints(tenant_plan, hints).await?
-                };
-                while let Some(part) = parts.next().await {
-                    merged = self.merge_results(merged, part?).await?;
-                    merged.compact_if_needed(self.context());
-                }
-            }
-            if !self.other_tenants.0.is_empty() {
-                merge_tenant_summaries(&mut merged, &plan);
+            let mut parts = if self.extrapolates {
+                self.session.stream_extrapolated(plan.clone()).await?
+            } else {
+                self.session.stream_with_hints(plan.clone(), hints).await?
+            };
+            while let Some(part) = parts.next().await {
+                merged = self.merge_results(merged, part?).await?;
+                merged.compact_if_needed(self.context());
             }
             merged.finish(&plan);
             Ok(merged)
@@ -90,11 +72,18 @@ impl TempoSession {
         self.session.check_counts(plan).await;
     }
 
-    /// See [`QuerySession::explain_result`]. It searches only one tenant, which proves nothing about several.
+    /// See [`QuerySession::explain_result`].
     pub(super) async fn explain_result(&self, plan: &QueryPlan, contents: ResultContents) {
-        if self.other_tenants.0.is_empty() {
-            self.session.explain_result(plan, contents).await;
-        }
+        self.session.explain_result(plan, contents).await;
+    }
+
+    pub(super) fn concurrency(&self) -> PlanConcurrency {
+        self.session.concurrency()
+    }
+
+    /// True if a streaming call should search one subrange at a time. With remote members, each would cost round trips.
+    pub(super) fn streams_subranges(&self) -> bool {
+        !self.session.has_remote_members()
     }
 
     async fn merge_results(&self, merged: QueryResult, part: QueryResult) -> Result<QueryResult, QueryError> {
@@ -142,19 +131,5 @@ impl TempoSession {
     /// Marks the session as completed. Call this after the response has been encoded.
     pub(super) fn finish(self) {
         self.session.mark_completed();
-    }
-}
-
-/// Merges the summaries that different tenants returned for the same trace.
-fn merge_tenant_summaries(result: &mut QueryResult, plan: &QueryPlan) {
-    if let (QueryResult::Summaries { found, .. }, QueryShape::Summaries(query)) = (result, &plan.shape) {
-        let mut by_trace_id: BTreeMap<TraceId, TraceSummary> = BTreeMap::new();
-        for summary in std::mem::take(found) {
-            match by_trace_id.entry(summary.trace_id) {
-                Entry::Vacant(entry) => _ = entry.insert(summary),
-                Entry::Occupied(mut entry) => entry.get_mut().join(summary, query.spans_per_set),
-            }
-        }
-        found.extend(by_trace_id.into_values());
     }
 }

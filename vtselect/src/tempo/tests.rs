@@ -25,7 +25,7 @@ use common_plan::contract::{BatchWrite, QueryContext, QueryError, QueryResultStr
 use common_plan::query::QueryPlan;
 use common_plan::schedule::QueryThreadPool;
 use common_server::http::ServerLifecycle;
-use common_server::tenancy::OtherTenants;
+use common_server::running_queries::QueryScope;
 use futures::StreamExt as _;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -218,7 +218,10 @@ async fn trace_split_across_tenants_is_merged() {
     let spans = cart_trace(UnixNanos::now().0 - 60_000 * MILLI);
     let other = TenantId::new(7, 0);
     let apis = apis_with_tenants(&[(other, &spans[..1]), (TenantId::default(), &spans[1..])]).await;
-    let request = Request::get("/select/tempo/api/search?q=%7B%7D&spss=2").extension(OtherTenants(vec![other]));
+    let request = Request::get("/select/tempo/api/search?q=%7B%7D&spss=2").extension(QueryScope {
+        other_tenants: vec![other],
+        ..QueryScope::default()
+    });
     let response = apis.http.oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
     let json: Value = serde_json::from_slice(&to_bytes(response.into_body(), 1 << 20).await.unwrap()).unwrap();
     assert_eq!(json["traces"].as_array().map(Vec::len), Some(1), "{json}");

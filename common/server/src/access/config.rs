@@ -78,12 +78,8 @@ impl AccessConfig {
 }
 
 impl AccessControl {
-    /// Returns the auth middleware for a listener, or `None` if there are neither users nor tenant names.
-    pub fn gate(
-        &self,
-        permissions: RoutePermissions,
-        tenants: Option<HotReloaded<TenantRegistry>>,
-    ) -> Option<AuthGate> {
+    /// Returns the auth middleware for a listener.
+    pub fn gate(&self, permissions: RoutePermissions, tenants: Option<HotReloaded<TenantRegistry>>) -> AuthGate {
         AuthGate::new(permissions, self.0.clone(), tenants)
     }
 

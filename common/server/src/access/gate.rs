@@ -6,24 +6,24 @@ use super::cross_site::is_cross_site;
 use super::permissions::{AccessRequirement, Permission, RoutePermissions};
 use super::providers::{GROUPS_TRUNCATED_MESSAGE, ProviderError, TokenRoute};
 use super::rejection::AuthRejection;
+use super::requested_scope::RequestedScope;
 use super::sessions::{self, SessionCookie};
 use super::user::{AuthUser, Principal, UserName};
 use super::users::{AuthFailure, UserRegistry};
 use crate::audit::AuditContext;
-use crate::tenancy::{self, OtherTenants, TenantError, TenantRegistry};
+use crate::tenancy::{self, TenantRegistry};
 use axum::extract::Request;
 use axum::http::header::WWW_AUTHENTICATE;
-use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::response::Response;
 use common_base::error_code::ErrorCode;
 use common_base::reload::HotReloaded;
-use common_base::rpc_status::BodyFormat;
 use common_model::ids::TenantId;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Admits or rejects the requests of one listener. In an admitted request, only the `AccountID` and `ProjectID` headers
-/// identify the tenant, and the user is authorized for that tenant.
+/// and the [query scope](crate::running_queries::QueryScope) identify tenants, and the user is authorized for each.
 pub struct AuthGate {
     permissions: RoutePermissions,
     /// `None` if authentication is disabled, in which case the gate grants every permission.
@@ -34,24 +34,22 @@ pub struct AuthGate {
 
 /// The tenants and the user of an admitted request.
 struct AdmittedRequest {
-    /// The tenants that the request targets; usually one.
-    tenants: Vec<TenantId>,
+    scope: RequestedScope,
     /// `None` if the request did not require authentication.
     user: Option<Arc<AuthUser>>,
 }
 
 impl AuthGate {
-    /// Returns `None` if there is neither a user to authenticate nor a tenant name to resolve.
     pub(super) fn new(
         permissions: RoutePermissions,
         users: Option<HotReloaded<UserRegistry>>,
         tenants: Option<HotReloaded<TenantRegistry>>,
-    ) -> Option<Self> {
-        (users.is_some() || tenants.is_some()).then_some(Self {
+    ) -> Self {
+        Self {
             permissions,
             users,
             tenants,
-        })
+        }
     }
 
     /// Authenticates and authorizes `request`, and records its user and tenant in it. `peer` is the remote address of
@@ -64,23 +62,20 @@ impl AuthGate {
         // Browsers attach cookies to every same-site request, even if a page of a different origin triggers it.
         let session = sessions::parse_cookie(request.headers()).filter(|_| !is_cross_site(request));
         let audit = AuditContext::from_extensions(request.extensions());
-        let route = TokenRoute::of_path(request.uri().path());
         let admitted = self
-            .decide(requirement, route, request.headers(), session, peer, &audit)
+            .decide(requirement, request.uri(), request.headers(), session, peer, &audit)
             .await;
         match admitted {
-            Ok(AdmittedRequest { tenants, user }) => {
-                if let Some((first, others)) = tenants.split_first() {
+            Ok(AdmittedRequest { scope, user }) => {
+                if let Some(first) = scope.tenants.first() {
                     set_tenant_headers(request.headers_mut(), *first);
-                    if !others.is_empty() {
-                        request.extensions_mut().insert(OtherTenants(others.to_vec()));
-                    }
                 }
+                scope.add_to(request.extensions_mut());
                 if let Some(user) = user {
                     request.extensions_mut().insert(UserName(user.name.clone()));
                     request.extensions_mut().insert(Principal {
                         user,
-                        requested_tenants: tenants,
+                        requested_tenants: scope.tenants,
                     });
                 }
                 Ok(())
@@ -111,7 +106,7 @@ impl AuthGate {
     async fn decide(
         &self,
         requirement: AccessRequirement,
-        route: TokenRoute,
+        uri: &Uri,
         headers: &HeaderMap,
         session: Option<SessionCookie>,
         peer: Option<IpAddr>,
@@ -119,6 +114,7 @@ impl AuthGate {
     ) -> Result<AdmittedRequest, AuthRejection> {
         let user = match self.users.as_ref().map(HotReloaded::load_full) {
             Some(users) if !is_public(requirement, &users) => {
+                let route = TokenRoute::of_path(uri.path());
                 let has_cookie = session.is_some();
                 let authenticated = users.authenticate(headers, route, session, peer).await;
                 // The web UI learns from several parallel requests that it has to show its login form.
@@ -128,8 +124,7 @@ impl AuthGate {
                 {
                     audit.record_challenge();
                 }
-                let is_streaming = requirement == AccessRequirement::MultiTenantSelect
-                    && BodyFormat::from_headers(headers) == BodyFormat::Grpc;
+                let is_streaming = uri.path().starts_with("/tempopb.");
                 Some(
                     authenticated
                         .map_err(|error| to_rejection(error, is_streaming && !users.providers.is_empty(), audit))?,
@@ -141,8 +136,8 @@ impl AuthGate {
             audit.set_user(&user.name);
             audit.set_user_id(user.subject());
         }
-        let tenants = self.authorize(requirement, headers, user.as_deref(), audit)?;
-        Ok(AdmittedRequest { tenants, user })
+        let scope = self.authorize(requirement, uri, headers, user.as_deref(), audit)?;
+        Ok(AdmittedRequest { scope, user })
     }
 
     /// Returns the tenants that the request targets, provided that the user has the required permission in each of
@@ -150,16 +145,17 @@ impl AuthGate {
     fn authorize(
         &self,
         requirement: AccessRequirement,
+        uri: &Uri,
         headers: &HeaderMap,
         user: Option<&AuthUser>,
         audit: &AuditContext,
-    ) -> Result<Vec<TenantId>, AuthRejection> {
+    ) -> Result<RequestedScope, AuthRejection> {
         let permission = match requirement {
             AccessRequirement::Permission(permission) => permission,
             AccessRequirement::MultiTenantSelect => Permission::Select,
             AccessRequirement::Maintenance | AccessRequirement::AdminBroadcast => Permission::Admin,
             AccessRequirement::Health | AccessRequirement::Public | AccessRequirement::InternalRpc => {
-                return Ok(Vec::new());
+                return Ok(RequestedScope::default());
             }
         };
         if let Some(user) = user.filter(|user| !user.has_permission(permission)) {
@@ -170,16 +166,19 @@ impl AuthGate {
             ));
         }
         if !permission.is_tenant_scoped() || permission == Permission::TenantAdmin {
-            return Ok(Vec::new());
+            return Ok(RequestedScope::default());
         }
-        let default_tenant = user.map(|user| user.default_tenant(permission)).unwrap_or_default();
-        let tenants = self.resolve_tenants(
-            headers,
-            default_tenant,
-            requirement == AccessRequirement::MultiTenantSelect,
-        )?;
+        let known = self.tenants.as_ref().map(HotReloaded::load_full);
+        let mut scope = RequestedScope::parse(requirement, uri, headers, known.as_deref())?;
+        // Without users and names, each API reads the numeric headers itself, and reports errors in its own format.
+        if scope.tenants.is_empty() && (user.is_some() || known.is_some()) {
+            let default_tenant = user.map(|user| user.default_tenant(permission)).unwrap_or_default();
+            let tenant = tenancy::resolve_tenant(headers, known.as_deref()).map_err(AuthRejection::invalid)?;
+            scope.tenants.push(tenant.unwrap_or(default_tenant));
+        }
         if let Some(user) = user
-            && let Some(denied) = tenants
+            && let Some(denied) = scope
+                .tenants
                 .iter()
                 .find(|tenant| !user.has_permission_in(permission, **tenant))
         {
@@ -191,31 +190,7 @@ impl AuthGate {
             };
             return Err(forbidden(user, permission, reason));
         }
-        Ok(tenants)
-    }
-
-    /// Returns the tenants that the request targets: exactly one unless `allow_multiple` is set, and `default_tenant`
-    /// if it specifies none.
-    fn resolve_tenants(
-        &self,
-        headers: &HeaderMap,
-        default_tenant: TenantId,
-        allow_multiple: bool,
-    ) -> Result<Vec<TenantId>, AuthRejection> {
-        let known = self.tenants.as_ref().map(HotReloaded::load_full);
-        let invalid = |error: TenantError| AuthRejection::Invalid(error.to_string());
-        let multiple = match &known {
-            Some(known) if allow_multiple => tenancy::parse_multi_tenant(headers, known).map_err(invalid)?,
-            _ => None,
-        };
-        match multiple {
-            Some(tenants) => Ok(tenants),
-            None => Ok(vec![
-                tenancy::resolve_tenant(headers, known.as_deref())
-                    .map_err(invalid)?
-                    .unwrap_or(default_tenant),
-            ]),
-        }
+        Ok(scope)
     }
 }
 
@@ -240,6 +215,8 @@ fn verb(permission: Permission) -> &'static str {
         Permission::Admin => "administer",
         Permission::TenantAdmin => "administer tenants",
         Permission::Erase => "erase",
+        Permission::Federate => "federate",
+        Permission::Archive => "archive",
     }
 }
 

@@ -153,7 +153,13 @@ fn parse_host_header(host: &str) -> String {
 fn exposes_data(requirement: AccessRequirement) -> bool {
     match requirement {
         AccessRequirement::Permission(
-            Permission::Select | Permission::Metrics | Permission::Admin | Permission::TenantAdmin | Permission::Erase,
+            Permission::Select
+            | Permission::Metrics
+            | Permission::Admin
+            | Permission::TenantAdmin
+            | Permission::Erase
+            | Permission::Federate
+            | Permission::Archive,
         )
         | AccessRequirement::MultiTenantSelect
         | AccessRequirement::Maintenance

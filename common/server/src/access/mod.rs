@@ -22,6 +22,7 @@ mod passwords;
 mod permissions;
 mod providers;
 mod rejection;
+mod requested_scope;
 mod revocations;
 mod sessions;
 mod user;

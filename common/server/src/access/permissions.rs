@@ -20,12 +20,19 @@ pub enum Permission {
     TenantAdmin,
     /// Erase spans. No other permission implies this one.
     Erase,
+    /// Run the plans of another deployment that has this one as a member. They can read all spans of a tenant.
+    Federate,
+    /// Copy traces to the archive.
+    Archive,
 }
 
 impl Permission {
     /// True if the permission is granted per tenant rather than for the whole process.
     pub(super) fn is_tenant_scoped(self) -> bool {
-        matches!(self, Self::Insert | Self::Select | Self::TenantAdmin | Self::Erase)
+        matches!(
+            self,
+            Self::Insert | Self::Select | Self::TenantAdmin | Self::Erase | Self::Federate | Self::Archive
+        )
     }
 }
 
@@ -35,8 +42,8 @@ pub enum AccessRequirement {
     /// With [`Permission::TenantAdmin`], the tenant headers are ignored, and the handler must check each tenant that it
     /// shows or changes: see [`super::AdminScope`].
     Permission(Permission),
-    /// Requires [`Permission::Select`]. The request may query several tenants at once: see
-    /// [`crate::tenancy::OtherTenants`].
+    /// Requires [`Permission::Select`] in each tenant. Only such a request may read several tenants, or the members of
+    /// a federation: see [`crate::running_queries::QueryScope`].
     MultiTenantSelect,
     /// Requires [`Permission::Admin`]. Harmless, so anyone may request it if no users are configured.
     Maintenance,

@@ -21,6 +21,10 @@ pub(super) enum AuthRejection {
 }
 
 impl AuthRejection {
+    pub(super) fn invalid(error: impl std::error::Error) -> Self {
+        Self::Invalid(error.to_string())
+    }
+
     /// Builds the response to a request with these headers. The caller adds the challenge to a 401 response.
     pub(super) fn respond(self, headers: &HeaderMap) -> Response {
         let (http, grpc, text) = match &self {

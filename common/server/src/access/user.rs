@@ -54,7 +54,8 @@ impl PermissionGrant {
     pub(super) fn new(permissions: &[Permission], tenants: &[String]) -> Result<Self, UsersFileError> {
         if permissions.is_empty() {
             return Err(UsersFileError::MissingSetting(
-                "permissions must list at least one of insert, select, metrics, admin, tenant_admin, erase",
+                "permissions must list at least one of insert, select, metrics, admin, tenant_admin, erase, federate, \
+                 archive",
             ));
         }
         if tenants.is_empty() && permissions.iter().any(|permission| permission.is_tenant_scoped()) {

@@ -14,7 +14,7 @@ pub struct RunningQueriesResponse {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RunningQueryInfo {
     pub id: u64,
-    /// The tenant as `account:project`.
+    /// The tenant as `account:project`. Several tenants are separated by `|`.
     pub tenant: String,
     #[schema(value_type = Option<String>)]
     pub user: Option<Arc<str>>,

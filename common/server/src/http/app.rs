@@ -84,10 +84,10 @@ impl HttpApp {
         Self { home, ..self }
     }
 
-    /// Puts `gate`, if given, in front of the routes.
-    pub fn with_auth(self, gate: Option<AuthGate>) -> Self {
+    /// Puts `gate` in front of the routes.
+    pub fn with_auth(self, gate: AuthGate) -> Self {
         Self {
-            gate: gate.map(Arc::new),
+            gate: Some(Arc::new(gate)),
             ..self
         }
     }

@@ -7,7 +7,7 @@ mod scope;
 
 pub use caller::QueryCaller;
 pub use routes::{queries_openapi, queries_router};
-pub use scope::{MemberSelection, QueryScope};
+pub use scope::{MEMBERS_PARAM, MemberSelection, QueryScope, ScopeError};
 
 use crate::api::queries::RunningQueryInfo;
 use common_model::ids::TenantId;
@@ -91,12 +91,16 @@ impl RunningQueries {
             let table = self.0.lock();
             table.by_id.iter().map(|(id, query)| (*id, query.clone())).collect()
         };
-        let visible = all.iter().filter(|(_, query)| is_visible(query.tenant));
+        let visible = all.iter().filter(|(_, query)| query.is_within(&is_visible));
         visible.map(|(id, query)| query.info(*id)).collect()
     }
 
-    fn tenant_of(&self, id: u64) -> Option<TenantId> {
-        self.0.lock().by_id.get(&id).map(|query| query.tenant)
+    fn is_running_in(&self, id: u64, is_visible: impl Fn(TenantId) -> bool) -> bool {
+        self.0
+            .lock()
+            .by_id
+            .get(&id)
+            .is_some_and(|query| query.is_within(is_visible))
     }
 
     /// Cancels a query. Returns false if no query has this id.
@@ -184,12 +188,17 @@ impl Drop for RunningQueryGuard {
 }
 
 impl RunningQuery {
+    /// True if all its tenants are visible. The query string may contain values of any of them.
+    fn is_within(&self, is_visible: impl Fn(TenantId) -> bool) -> bool {
+        self.caller.scope.tenants(self.tenant).all(is_visible)
+    }
+
     fn info(&self, id: u64) -> RunningQueryInfo {
         let usage = self.context.usage();
         let waited = |resource| seconds(usage.waited(resource));
         RunningQueryInfo {
             id,
-            tenant: format!("{}:{}", self.tenant.account(), self.tenant.project()),
+            tenant: self.caller.scope.format_tenants(self.tenant),
             user: self.caller.user.clone(),
             client: self.caller.client.map(|client| client.to_string()),
             seconds: seconds(self.context.elapsed()),
@@ -216,6 +225,21 @@ fn seconds(time: Duration) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_query_of_several_tenants_is_visible_only_to_admins_of_all() {
+        let queries = RunningQueries::new();
+        let tenants = [TenantId::new(1, 0), TenantId::new(2, 0)];
+        let mut caller = QueryCaller::default();
+        caller.scope.other_tenants.push(tenants[1]);
+        let context = QueryContext::new(Duration::from_secs(60), 0);
+        let guard = queries.register(tenants[0], caller, Box::new(String::new), &context);
+        assert_eq!(queries.list()[0].tenant, "1:0|2:0");
+        for own in tenants {
+            assert!(queries.list_in(|tenant| tenant == own).is_empty());
+            assert!(!queries.is_running_in(guard.id, |tenant| tenant == own));
+        }
+    }
 
     #[test]
     fn running_queries_are_listed_and_can_be_canceled() {

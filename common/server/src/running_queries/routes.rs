@@ -79,7 +79,7 @@ async fn cancel(
         }
     };
     audit.add_detail("query", id);
-    if queries.tenant_of(id).is_some_and(|tenant| scope.includes(tenant)) && queries.cancel(id) {
+    if queries.is_running_in(id, |tenant| scope.includes(tenant)) && queries.cancel(id) {
         Json(CancelQueryResponse { ended: id }).into_response()
     } else {
         (

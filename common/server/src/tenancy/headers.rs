@@ -14,6 +14,9 @@ const NAME_HEADER_LABELS: [&str; 2] = ["X-Scope-OrgID", "x-tenant"];
 /// All headers that select a tenant.
 pub const TENANT_HEADERS: [&str; 4] = [ACCOUNT_HEADER, PROJECT_HEADER, NAME_HEADERS[0], NAME_HEADERS[1]];
 
+/// Each tenant multiplies the plans of a query. The tenants file bounds the number of names.
+const MAX_LISTED_IDS: usize = 100;
+
 /// The reason why the tenant of a request cannot be determined.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TenantError {
@@ -23,44 +26,94 @@ pub enum TenantError {
     UnknownName(&'static str),
     #[error("the headers name different tenants")]
     Conflicting,
+    #[error("a request may list at most {MAX_LISTED_IDS} tenants by id")]
+    TooManyIds,
 }
 
-/// A request extension: the tenants that a request queries in addition to the one in its numeric headers.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct OtherTenants(pub Vec<TenantId>);
+/// A request extension: the request lists several tenants, but reads only one. Its response must say so.
+#[derive(Clone, Copy, Debug)]
+pub struct IgnoredTenantList;
 
-/// Returns the distinct tenants of a multi-tenant header such as `X-Scope-OrgID: a|b`; `None` if there is no such
-/// header.
+/// The meaning of a header such as `X-Scope-OrgID: a|b` or `1:0|2:0`.
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) enum TenantList {
+    Absent,
+    /// There is no tenants file, and the list has names, or another header selects a tenant.
+    Ignored,
+    /// Distinct, in the order of the header.
+    Tenants(Vec<TenantId>),
+}
+
+/// Returns the first value that lists tenants, and the label of its header.
+fn find_list(headers: &HeaderMap) -> Option<(&[u8], &'static str)> {
+    NAME_HEADERS
+        .into_iter()
+        .zip(NAME_HEADER_LABELS)
+        .find_map(|(header, label)| {
+            let value = headers
+                .get_all(header)
+                .into_iter()
+                .find(|value| value.as_bytes().contains(&b'|'))?;
+            Some((value.as_bytes(), label))
+        })
+}
+
+pub(crate) fn has_tenant_list(headers: &HeaderMap) -> bool {
+    find_list(headers).is_some()
+}
+
+/// Resolves a list of tenants. It never overrides another tenant header, with which a proxy may confine its clients.
 ///
 /// # Errors
-/// If a name is unknown, or if another header also selects a tenant.
-pub fn parse_multi_tenant(headers: &HeaderMap, tenants: &TenantRegistry) -> Result<Option<Vec<TenantId>>, TenantError> {
-    let multi_value = |header: &str| headers.get(header).filter(|value| value.as_bytes().contains(&b'|'));
-    let mut candidates = NAME_HEADERS
-        .iter()
-        .zip(NAME_HEADER_LABELS)
-        .map(|(header, label)| (multi_value(header), label));
-    let Some((Some(value), label)) = candidates.find(|(value, _)| value.is_some()) else {
-        return Ok(None);
+/// If it has too many ids. With `tenants`, also if a name is unknown, or if another header selects a tenant.
+pub(crate) fn parse_tenant_list(
+    headers: &HeaderMap,
+    tenants: Option<&TenantRegistry>,
+) -> Result<TenantList, TenantError> {
+    let Some((value, label)) = find_list(headers) else {
+        return Ok(TenantList::Absent);
     };
+    // Without a file, names are ignored, so clients that were set up for Tempo keep working.
+    let unresolved = |error: TenantError| match tenants {
+        Some(_) => Err(error),
+        None => Ok(TenantList::Ignored),
+    };
+    let by_name = |name: &str| tenants.and_then(|tenants| tenants.by_name(name.trim()));
+    let Ok(list) = std::str::from_utf8(value) else {
+        return unresolved(TenantError::UnknownName(label));
+    };
+    // A name may contain the separator.
+    if by_name(list).is_some() {
+        return Ok(TenantList::Absent);
+    }
     if TENANT_HEADERS
         .iter()
         .flat_map(|header| headers.get_all(*header))
         .count()
         > 1
     {
-        return Err(TenantError::Conflicting);
+        return unresolved(TenantError::Conflicting);
     }
-    let unknown = TenantError::UnknownName(label);
-    let names = std::str::from_utf8(value.as_bytes()).map_err(|_| unknown.clone())?;
     let mut found = Vec::new();
-    for name in names.split('|') {
-        let tenant = tenants.by_name(name.trim()).ok_or_else(|| unknown.clone())?;
+    let mut id_count = 0;
+    for entry in list.split('|') {
+        let tenant = match (by_name(entry), entry.parse::<TenantId>()) {
+            (Some(tenant), _) => tenant,
+            // A plain number is a common name in Tempo.
+            (None, Ok(tenant)) if entry.contains(':') => {
+                id_count += 1;
+                tenant
+            }
+            (None, _) => return unresolved(TenantError::UnknownName(label)),
+        };
+        if id_count > MAX_LISTED_IDS {
+            return Err(TenantError::TooManyIds);
+        }
         if !found.contains(&tenant) {
             found.push(tenant);
         }
     }
-    Ok(Some(found))
+    Ok(TenantList::Tenants(found))
 }
 
 /// Returns the tenant in the numeric headers. A missing or empty number defaults to 0.
@@ -154,10 +207,10 @@ mod tests {
     fn several_tenants_are_named_in_one_header() {
         let file = "[[tenant]]\nid = \"1:0\"\nnames = [\"a\", \"z\"]\n[[tenant]]\nid = \"2:0\"\nnames = [\"b\"]";
         let tenants: TenantRegistry = file.parse().unwrap();
-        let parse = |pairs: &[(&'static str, &'static str)]| parse_multi_tenant(&headers(pairs), &tenants);
+        let parse = |pairs: &[(&'static str, &'static str)]| parse_tenant_list(&headers(pairs), Some(&tenants));
         let both = vec![TenantId::new(1, 0), TenantId::new(2, 0)];
-        assert_eq!(parse(&[("x-scope-orgid", "a|b|z")]), Ok(Some(both)));
-        assert_eq!(parse(&[("x-scope-orgid", "a")]), Ok(None));
+        assert_eq!(parse(&[("x-scope-orgid", "a|b|z")]), Ok(TenantList::Tenants(both)));
+        assert_eq!(parse(&[("x-scope-orgid", "a")]), Ok(TenantList::Absent));
         let unknown = Err(TenantError::UnknownName("x-tenant"));
         assert_eq!(parse(&[("x-tenant", "a|c")]), unknown);
         assert_eq!(parse(&[("x-tenant", "a|")]), unknown);
@@ -208,11 +261,18 @@ mod tests {
             Ok(Some(one))
         );
         assert_eq!(
-            parse_multi_tenant(&tenant_header("münchen|東京".as_bytes()), &tenants),
-            Ok(Some(vec![one, other]))
+            parse_tenant_list(&tenant_header("münchen|東京".as_bytes()), Some(&tenants)),
+            Ok(TenantList::Tenants(vec![one, other]))
         );
         let latin = resolve_tenant(&tenant_header(b"m\xfcnchen"), Some(&tenants));
         assert_eq!(latin, Err(TenantError::UnknownName("x-tenant")));
+    }
+
+    #[test]
+    fn a_list_has_a_limited_number_of_ids() {
+        let list = HeaderValue::try_from(["1:0"; MAX_LISTED_IDS + 1].join("|")).unwrap();
+        let headers = HeaderMap::from_iter([(HeaderName::from_static("x-tenant"), list)]);
+        assert_eq!(parse_tenant_list(&headers, None), Err(TenantError::TooManyIds));
     }
 
     #[test]

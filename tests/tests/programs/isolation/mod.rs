@@ -4,6 +4,7 @@
 
 mod corpus;
 mod probe;
+mod scopes;
 mod users;
 
 use crate::routes::{ALL_SOCKETS, LOG_ROUTES, ServedSocket, grpc_methods, sockets};

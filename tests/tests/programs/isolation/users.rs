@@ -22,7 +22,7 @@ names = ["hidden-team"]
 "#;
 
 /// Each user's name, which is also the token, with the permissions and the tenant.
-const USERS: [(&str, &str, &str); 3] = [
+const USERS: [(&str, &str, &str); 7] = [
     ("reader", r#"["select", "erase"]"#, "1:0"),
     ("sender", r#"["insert"]"#, "1:0"),
     (
@@ -30,6 +30,10 @@ const USERS: [(&str, &str, &str); 3] = [
         r#"["insert", "select", "erase", "metrics", "admin"]"#,
         "2:0",
     ),
+    ("auditor", r#"["select", "erase"]"#, "*"),
+    ("outsider", r#"["select"]"#, "3:0"),
+    ("all-federator", r#"["federate"]"#, "*"),
+    ("own-federator", r#"["federate"]"#, "1:0"),
 ];
 
 /// The grants of an SSO user who may read in the first tenant and write in the second. They must not combine into
@@ -42,7 +46,7 @@ pub(super) struct TestUsers {
     key: Ed25519KeyPair,
 }
 
-fn bearer(token: &str) -> Headers {
+pub(super) fn bearer(token: &str) -> Headers {
     vec![("authorization", format!("Bearer {token}"))]
 }
 
@@ -63,10 +67,12 @@ pub(super) fn owner() -> Headers {
 
 /// Returns the user's headers combined with each way of naming the second tenant in headers.
 pub(super) fn with_other_tenant_headers(user: &Headers) -> Vec<Headers> {
-    let variants: [&[(&'static str, &str)]; 5] = [
+    let variants: [&[(&'static str, &str)]; 7] = [
         &[("accountid", "2")],
         &[("x-scope-orgid", "hidden-team")],
         &[("x-scope-orgid", "own-team|hidden-team")],
+        &[("x-tenant", "2:0|1:0")],
+        &[("x-scope-orgid", "1:0|2:0"), ("accountid", "1")],
         &[("x-tenant", "own-team"), ("accountid", "2")],
         &[("accountid", "1"), ("accountid", "2")],
     ];
@@ -116,6 +122,16 @@ impl TestUsers {
 
     pub(super) fn tenants_flag(&self) -> String {
         path_flag("tenant.config", &self.dir.path().join("tenants.toml"))
+    }
+
+    /// Returns the flag for a federation with one member, to which the process authenticates as `user`.
+    pub(super) fn federation_flag(&self, name: &str, url: &str, user: &str) -> String {
+        let token = self.dir.path().join(user);
+        let config = token.with_extension("toml");
+        std::fs::write(&token, user).unwrap();
+        let member = format!("[[member]]\nname = {name:?}\nurls = [{url:?}]\ntoken_file = {token:?}\n");
+        std::fs::write(&config, member).unwrap();
+        path_flag("federation.config", &config)
     }
 
     pub(super) fn secret_flag(&self) -> String {

@@ -7,6 +7,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::Response;
 use common_plan::contract::{CaveatReason, QueryCaveats};
+use common_server::tenancy::IgnoredTenantList;
 use std::cell::RefCell;
 
 const CAVEATS_HEADER: HeaderName = HeaderName::from_static("x-query-caveats");
@@ -17,6 +18,9 @@ const SAMPLING_WARNING_HEADER: HeaderName = HeaderName::from_static("x-sampling-
 const QUERY_WARNING_HEADER: HeaderName = HeaderName::from_static("x-query-warning");
 
 const TRUE: HeaderValue = HeaderValue::from_static("true");
+
+const IGNORED_TENANTS_WARNING: &str = "the list of tenants is ignored, and only one tenant is read: names need \
+    --tenant.config, and a list such as 1:0|2:0 must be the only tenant header";
 
 /// Proxies reject responses with large headers.
 const MAX_HEADER_BYTES: usize = 1_000;
@@ -49,6 +53,11 @@ pub fn request_caveats() -> QueryCaveats {
 /// Middleware that sets the headers. A gRPC client sees them as metadata.
 pub async fn add_caveat_headers(request: Request, next: Next) -> Response {
     let handle = async {
+        if request.extensions().get::<IgnoredTenantList>().is_some() {
+            let caveats = QueryCaveats::default();
+            caveats.add(CaveatReason::NoEffect, IGNORED_TENANTS_WARNING);
+            track_caveats(&caveats);
+        }
         let (mut response, misspellings) = watch_params(next.run(request)).await;
         if response.status().is_success() {
             track_caveats(&misspellings);

@@ -36,12 +36,12 @@ impl QueryAdmission {
         self.max_wait.min(context.remaining())
     }
 
-    /// Waits for a permit until `deadline`. `tenant_permit` is the query's permit under its tenant's concurrency limit.
+    /// Waits for a permit until `deadline`. `tenant_permits` are those under the concurrency limits of its tenants.
     pub(super) async fn acquire(
         &self,
         tenant: TenantId,
         context: &QueryContext,
-        tenant_permit: Option<TenantQueryPermit>,
+        tenant_permits: Vec<TenantQueryPermit>,
         deadline: Instant,
     ) -> Result<AdmissionPermit, QueryError> {
         let mut permit = self.permits.new_request(tenant);
@@ -59,7 +59,7 @@ impl QueryAdmission {
         });
         Ok(AdmissionPermit {
             holder_task: holder.abort_handle(),
-            _tenant_permit: tenant_permit,
+            _tenant_permits: tenant_permits,
         })
     }
 
@@ -90,7 +90,7 @@ impl QueryAdmission {
 pub struct AdmissionPermit {
     /// The task that holds the semaphore permit.
     holder_task: AbortHandle,
-    _tenant_permit: Option<TenantQueryPermit>,
+    _tenant_permits: Vec<TenantQueryPermit>,
 }
 
 impl Drop for AdmissionPermit {

@@ -5,6 +5,7 @@
 mod admission;
 pub mod checks;
 pub mod cluster;
+mod concurrency;
 pub mod differences;
 mod downsampling_client;
 mod duplicate_calls;
@@ -24,6 +25,7 @@ mod time_param;
 pub mod windows;
 
 pub use admission::AdmissionPermit;
+pub use concurrency::PlanConcurrency;
 pub use downsampling_client::{DownsamplingClient, StoreDownsamplingReport};
 pub use language::QueryLanguage;
 pub use messages::trailing_zero_bits_regex;

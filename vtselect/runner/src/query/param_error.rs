@@ -1,5 +1,6 @@
 //! Errors in the parameters of a request, for the APIs that need not copy the messages of another product.
 
+use common_server::running_queries::ScopeError;
 use std::fmt::Display;
 
 /// A request parameter is invalid. Every API responds to this with status 400.
@@ -35,6 +36,8 @@ pub enum ParamError {
     InvalidAttributeName(String),
     #[error("write an attribute of this name as .{0}")]
     ReservedAttributeName(String),
+    #[error(transparent)]
+    Scope(#[from] ScopeError),
 }
 
 impl ParamError {

@@ -16,9 +16,10 @@ use common_plan::contract::{
 };
 use common_plan::query::{QueryPlan, QueryResult, QueryShape};
 use common_plan::schedule::QueryThreadPool;
-use common_server::running_queries::{MemberSelection, QueryCaller, RunningQueries};
+use common_server::running_queries::{MEMBERS_PARAM, MemberSelection, QueryCaller, QueryScope, RunningQueries};
 use common_server::tenancy::TenantLimiter;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
+use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -81,10 +82,13 @@ pub struct QueryRequest {
 }
 
 impl QueryRequest {
-    /// Creates a request, reading `allow_partial_response` and `redact_query` from `params`.
+    /// Creates a request, reading `members`, `allow_partial_response` and `redact_query` from `params`.
     pub fn new(caller: &QueryCaller, text: &str, kind: ResultKind, params: &UrlParams) -> Result<Self, ParamError> {
+        let mut caller = caller.clone();
+        // The auth middleware has seen only the URL, but `params` may include a form.
+        caller.scope.members.select(params.all(MEMBERS_PARAM))?;
         Ok(Self {
-            caller: caller.clone(),
+            caller,
             text: loggable_text(text, params)?,
             kind,
             allow_partial: parse_allow_partial(params)?,
@@ -284,7 +288,7 @@ impl QueryRunner {
     ) -> Result<QuerySession, QueryError> {
         let timeout = timeout.map_or(self.max_duration, |timeout| timeout.min(self.max_duration));
         let mut session = self.new_session(tenant, timeout, request);
-        session.permit = Some(self.admit(tenant, &session.context).await?);
+        session.permit = Some(self.admit(tenant, &session.scope, &session.context).await?);
         Ok(session)
     }
 
@@ -299,9 +303,9 @@ impl QueryRunner {
     ///
     /// # Errors
     /// [`QueryError::Overloaded`] if no permit becomes available in time.
-    pub async fn acquire_permit(&self, tenant: TenantId) -> Result<AdmissionPermit, QueryError> {
+    pub async fn acquire_permit(&self, tenant: TenantId, scope: &QueryScope) -> Result<AdmissionPermit, QueryError> {
         let context = QueryContext::new(self.max_duration, 0);
-        self.admit(tenant, &context).await
+        self.admit(tenant, scope, &context).await
     }
 
     /// Creates a session without a permit and registers it as a running query. Its timeout starts now.
@@ -326,6 +330,8 @@ impl QueryRunner {
         QuerySession {
             source: Arc::new(MessageLinkSource::new(source, self.max_links)),
             union,
+            local_source: self.source.clone(),
+            scope: caller.scope.clone(),
             pool: self.pool.clone(),
             tenant,
             hides_scan_stats: caller.is_tenant_restricted,
@@ -339,11 +345,12 @@ impl QueryRunner {
             max_spans_per_trace,
             slow_query_threshold: self.slow_query_threshold,
             prices: self.prices(),
-            latest_usage_keys: parking_lot::Mutex::default(),
-            duplicate_lookup: parking_lot::Mutex::default(),
+            latest_usage_keys: Arc::default(),
+            duplicate_lookup: Arc::default(),
             downsampling_client: self.downsampling_client.get().cloned(),
             permit: None,
             is_restricted: false,
+            is_auxiliary: false,
             is_completed: AtomicBool::new(false),
         }
     }
@@ -359,21 +366,29 @@ impl QueryRunner {
         Some(Arc::new(UnionSource::new(federation.clone(), tenant, request)))
     }
 
-    /// Waits for admission, first under the tenant's concurrency limit and then under the global one.
-    async fn admit(&self, tenant: TenantId, context: &QueryContext) -> Result<AdmissionPermit, QueryError> {
+    /// Waits for admission, first under the concurrency limit of each tenant and then under the global one.
+    async fn admit(
+        &self,
+        tenant: TenantId,
+        scope: &QueryScope,
+        context: &QueryContext,
+    ) -> Result<AdmissionPermit, QueryError> {
         let queue_timeout = self.admission.queue_timeout(context);
         let deadline = tokio::time::Instant::now() + queue_timeout;
-        let tenant_permit = match &self.quotas {
-            Some(quotas) => {
+        let mut tenant_permits = Vec::new();
+        if let Some(quotas) = &self.quotas {
+            // In ascending order, so that `a|b` and `b|a` never wait for each other.
+            let tenants: BTreeSet<TenantId> = scope.tenants(tenant).collect();
+            for tenant in tenants {
                 let started = Instant::now();
-                let permit = quotas.acquire_query_permit(tenant, queue_timeout).await;
+                let max_wait = deadline.saturating_duration_since(tokio::time::Instant::now());
+                let permit = quotas.acquire_query_permit(tenant, max_wait).await;
                 context.usage().add_wait(QueryWaitReason::Admission, started.elapsed());
-                permit.map_err(|error| QueryError::Overloaded(error.to_string()))?
+                tenant_permits.extend(permit.map_err(|error| QueryError::Overloaded(error.to_string()))?);
             }
-            None => None,
-        };
+        }
         tokio::select! {
-            permit = self.admission.acquire(tenant, context, tenant_permit, deadline) => permit,
+            permit = self.admission.acquire(tenant, context, tenant_permits, deadline) => permit,
             error = context.ended() => Err(error),
         }
     }
@@ -539,15 +554,23 @@ mod tests {
             ..options()
         });
         let _unbounded = runner.begin_unbounded(TenantId::default(), request());
-        let permit = runner.acquire_permit(TenantId::default()).await.unwrap();
+        let permit = runner
+            .acquire_permit(TenantId::default(), &QueryScope::default())
+            .await
+            .unwrap();
         let rejected = runner.begin(TenantId::default(), None, request()).await;
         assert!(matches!(rejected, Err(QueryError::Overloaded(_))));
         drop(permit);
         let session = runner.begin(TenantId::default(), None, request()).await.unwrap();
-        let rejected = runner.acquire_permit(TenantId::default()).await;
+        let rejected = runner.acquire_permit(TenantId::default(), &QueryScope::default()).await;
         assert!(matches!(rejected, Err(QueryError::Overloaded(_))));
         drop(session);
-        assert!(runner.acquire_permit(TenantId::default()).await.is_ok());
+        assert!(
+            runner
+                .acquire_permit(TenantId::default(), &QueryScope::default())
+                .await
+                .is_ok()
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -580,11 +603,17 @@ mod tests {
         let quotas = TenantLimiter::new(HotReloaded::from(tenants));
         let runner = Arc::into_inner(runner).unwrap().with_quotas(Some(quotas));
         // Two long queries: the second one cannot move to the pool for long queries, so it blocks new ones.
-        let _long = runner.acquire_permit(TenantId(1)).await.unwrap();
-        let _longer = runner.acquire_permit(TenantId(2)).await.unwrap();
+        let _long = runner
+            .acquire_permit(TenantId(1), &QueryScope::default())
+            .await
+            .unwrap();
+        let _longer = runner
+            .acquire_permit(TenantId(2), &QueryScope::default())
+            .await
+            .unwrap();
         let rejected = async || {
             let started = tokio::time::Instant::now();
-            let rejected = runner.acquire_permit(TenantId(3)).await;
+            let rejected = runner.acquire_permit(TenantId(3), &QueryScope::default()).await;
             assert!(matches!(rejected, Err(QueryError::Overloaded(_))));
             started.elapsed()
         };
@@ -595,6 +624,31 @@ mod tests {
         // The later query gets the tenant's permit when the first one times out.
         let (_, waited) = tokio::join!(rejected(), later);
         assert!(waited < Duration::from_secs(11), "{waited:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_query_needs_a_permit_of_each_tenant_in_any_order() {
+        let (runner, _contexts) = hanging_runner(QueryRunnerOptions {
+            max_concurrent: 8,
+            max_queue_duration: Duration::from_secs(10),
+            ..options()
+        });
+        let tenants: TenantRegistry = "[limits]\nconcurrent_queries = 1".parse().unwrap();
+        let quotas = TenantLimiter::new(HotReloaded::from(tenants));
+        let runner = Arc::into_inner(runner).unwrap().with_quotas(Some(quotas));
+        let is_admitted = async |first: u64, other: u64| {
+            let mut request = request();
+            request.caller.scope.other_tenants.push(TenantId(other));
+            runner.begin(TenantId(first), None, request).await.is_ok()
+        };
+        let single = QueryScope::default();
+        let second = runner.acquire_permit(TenantId(2), &single).await.unwrap();
+        assert!(!is_admitted(1, 2).await);
+        assert!(!is_admitted(2, 1).await);
+        let first = runner.acquire_permit(TenantId(1), &single).await.unwrap();
+        let release = async { drop((first, second)) };
+        let (forward, backward, ()) = tokio::join!(is_admitted(1, 2), is_admitted(2, 1), release);
+        assert!(forward && backward);
     }
 
     #[tokio::test(start_paused = true)]
@@ -623,7 +677,10 @@ mod tests {
             max_concurrent: 1,
             ..options()
         });
-        let permit = runner.acquire_permit(TenantId::default()).await.unwrap();
+        let permit = runner
+            .acquire_permit(TenantId::default(), &QueryScope::default())
+            .await
+            .unwrap();
         let waiting = tokio::spawn({
             let runner = runner.clone();
             async move { runner.begin(TenantId::default(), None, request()).await }

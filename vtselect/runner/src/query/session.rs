@@ -2,6 +2,7 @@
 //! canceled unless the request completed, and it is logged if it was slow.
 
 use super::admission::AdmissionPermit;
+use super::concurrency::PlanConcurrency;
 use super::downsampling_client::DownsamplingClient;
 use super::duplicate_calls::DuplicateLookup;
 use super::federation::UnionSource;
@@ -10,12 +11,12 @@ use common_model::ids::{TenantId, TraceId};
 use common_model::span::sampling::SamplingRules;
 use common_model::time::TimeRange;
 use common_plan::contract::{
-    CancelOnDrop, PlanHints, PlanOptions, QueryCaveats, QueryContext, QueryError, QueryResultStream, SpanSource,
-    TraceSizeLimit, collect,
+    CancelOnDrop, CaveatReason, PlanHints, PlanOptions, QueryCaveats, QueryContext, QueryError, QueryResultStream,
+    SpanSource, TraceSizeLimit, collect,
 };
-use common_plan::query::{QueryPlan, QueryResult, ScanStats};
+use common_plan::query::{QueryPlan, QueryResult, QueryShape, ScanStats};
 use common_plan::schedule::QueryThreadPool;
-use common_server::running_queries::RunningQueryGuard;
+use common_server::running_queries::{MemberSelection, QueryScope, RunningQueryGuard};
 use futures::TryStreamExt as _;
 use metrics::counter;
 use parking_lot::Mutex;
@@ -24,6 +25,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use vtselect_genai::{ModelPrices, UsageKeys};
 
+/// The result of a lookup, which a session shares with its auxiliary sessions.
+type SessionCache<T> = Arc<Mutex<Option<T>>>;
+
 /// Runs the plans of one request, which share its permit, deadline and memory budget. Keep the session until the
 /// response is written, then call [`Self::mark_completed`]. Dropping it without that call means that the request failed
 /// or the client disconnected.
@@ -31,6 +35,9 @@ pub struct QuerySession {
     pub(super) source: Arc<dyn SpanSource>,
     /// The source below `source`, if the request may read several tenants or deployments.
     pub(super) union: Option<Arc<UnionSource>>,
+    /// The storage of this deployment.
+    pub(super) local_source: Arc<dyn SpanSource>,
+    pub(super) scope: QueryScope,
     pub(super) pool: Arc<QueryThreadPool>,
     pub(super) tenant: TenantId,
     pub(super) hides_scan_stats: bool,
@@ -43,17 +50,22 @@ pub struct QuerySession {
     /// The query is logged if it takes longer than this. Zero disables the log.
     pub(super) slow_query_threshold: Duration,
     pub(super) prices: Arc<ModelPrices>,
-    pub(super) latest_usage_keys: Mutex<Option<(TimeRange, Arc<UsageKeys>)>>,
-    pub(super) duplicate_lookup: Mutex<Option<DuplicateLookup>>,
+    pub(super) latest_usage_keys: SessionCache<(TimeRange, Arc<UsageKeys>)>,
+    pub(super) duplicate_lookup: SessionCache<DuplicateLookup>,
     pub(super) downsampling_client: Option<Arc<DownsamplingClient>>,
     pub(super) permit: Option<AdmissionPermit>,
     /// See [`Self::mark_restricted`].
     pub(super) is_restricted: bool,
+    /// See [`Self::auxiliary`].
+    pub(super) is_auxiliary: bool,
     pub(super) is_completed: AtomicBool,
 }
 
 impl Drop for QuerySession {
     fn drop(&mut self) {
+        if self.is_auxiliary {
+            return;
+        }
         let failed = !*self.is_completed.get_mut();
         if failed {
             self.context.cancel();
@@ -147,9 +159,59 @@ impl QuerySession {
         }
     }
 
-    /// Runs all later plans in `context`, which must belong to the same query. Returns the previous context.
-    pub fn replace_context(&mut self, context: QueryContext) -> QueryContext {
-        std::mem::replace(&mut self.context, context)
+    /// Returns a session of the same request that has [its own caveats](QueryContext::auxiliary). Dropping it does not
+    /// end the request.
+    #[must_use]
+    pub fn auxiliary(&self) -> Self {
+        Self {
+            source: self.source.clone(),
+            union: self.union.clone(),
+            local_source: self.local_source.clone(),
+            scope: self.scope.clone(),
+            pool: self.pool.clone(),
+            context: self.context.auxiliary(),
+            sampling_rules: self.sampling_rules.clone(),
+            running: self.running.clone(),
+            prices: self.prices.clone(),
+            latest_usage_keys: self.latest_usage_keys.clone(),
+            duplicate_lookup: self.duplicate_lookup.clone(),
+            downsampling_client: self.downsampling_client.clone(),
+            permit: None,
+            is_auxiliary: true,
+            is_completed: AtomicBool::new(false),
+            ..*self
+        }
+    }
+
+    /// Returns the scope, which must be in the key of any result that requests share.
+    pub fn scope(&self) -> &QueryScope {
+        &self.scope
+    }
+
+    /// True if each round of plans costs a round trip to another deployment.
+    pub fn has_remote_members(&self) -> bool {
+        self.union.as_ref().is_some_and(|union| union.has_remote_members())
+    }
+
+    pub fn concurrency(&self) -> PlanConcurrency {
+        if self.has_remote_members() {
+            PlanConcurrency::Concurrent
+        } else {
+            PlanConcurrency::Sequential
+        }
+    }
+
+    /// Storage usage is never federated. If the request lists tenants or members, the union rejects such a plan.
+    fn source_for(&self, plan: &QueryPlan) -> &dyn SpanSource {
+        let has_lists = !self.scope.other_tenants.is_empty() || matches!(self.scope.members, MemberSelection::Named(_));
+        if has_lists || !matches!(plan.shape, QueryShape::Usage(_)) {
+            return &*self.source;
+        }
+        if self.has_remote_members() {
+            let message = "usage covers only this deployment: query each member for its own";
+            self.caveats().add(CaveatReason::OmittedData, message);
+        }
+        &*self.local_source
     }
 
     /// Makes all later plans [search for spans to erase](PlanOptions::for_erasure).
@@ -212,7 +274,7 @@ impl QuerySession {
         plan: QueryPlan,
     ) -> Result<QueryResultStream, QueryError> {
         let parts = match self.complete_genai_columns(plan).await {
-            Ok(plan) => self.source.query(plan, context).await,
+            Ok(plan) => self.source_for(&plan).query(plan, context).await,
             Err(error) => Err(error),
         };
         let parts = parts.inspect_err(|error| self.running.log_failure(error))?;
@@ -240,7 +302,7 @@ impl QuerySession {
     /// Runs a plan as it is.
     pub(super) async fn collect(&self, plan: QueryPlan, hints: PlanHints) -> Result<QueryResult, QueryError> {
         tokio::select! {
-            result = collect(&*self.source, plan, self.context.child().with_hints(hints)) => result,
+            result = collect(self.source_for(&plan), plan, self.context.child().with_hints(hints)) => result,
             error = self.context.ended() => Err(error),
         }
     }

@@ -17,7 +17,7 @@ pub(crate) use shared::capabilities;
 use std::sync::Arc;
 use vtselect_runner::http::add_caveat_headers;
 
-/// Registers all Jaeger gRPC services.
+/// Registers all Jaeger gRPC services. They and those already in `services` report caveats as metadata.
 pub(crate) fn register_services(services: GrpcServices, api: JaegerApi) -> GrpcServices {
     let api = Arc::new(api);
     services

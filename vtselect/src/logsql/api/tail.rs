@@ -163,7 +163,11 @@ fn tail_stream(
         };
         loop {
             ticks.tick().await;
-            let Ok(permit) = tail.runner.acquire_permit(tail.tenant).await else {
+            let Ok(permit) = tail
+                .runner
+                .acquire_permit(tail.tenant, tail.engine.session().scope())
+                .await
+            else {
                 continue;
             };
             let runner = tail.runner.clone();

@@ -16,7 +16,7 @@ use vtselect_findings::{ComparedVersion, MeasureComparison, VersionQuery, Versio
 use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
 
 /// Other parameters are rejected, because ignoring a misspelled one could pass a bad deployment.
-const KNOWN_PARAMS: [&str; 18] = [
+const KNOWN_PARAMS: [&str; 19] = [
     "service",
     "version",
     "baseline",
@@ -35,6 +35,7 @@ const KNOWN_PARAMS: [&str; 18] = [
     "redact_query",
     "explain",
     "allow_partial_response",
+    "members",
 ];
 
 /// The verdict on a version.

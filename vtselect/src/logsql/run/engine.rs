@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::runtime::Handle;
+use tokio::task::JoinSet;
 use vtselect_runner::query::checks::ResultContents;
 
 use super::{ExplainReport, PlanRun};
@@ -141,11 +142,7 @@ impl LogsqlEngine {
         if planned.counts_rows() || matches!(consumer, RowConsumer::OuterPipes) {
             planned.add_weights(self.limits().sampling_rules())?;
         }
-        // This comes first, because a large response sends its headers before the query ends.
-        // A residual filter may exclude the spans that the checks would find.
-        if planned.residual.is_none() && (planned.counts_rows() || matches!(planned.source, PipelineSource::Stats(_))) {
-            self.wait(self.session().check_counts(&planned.plan))?;
-        }
+        let mut checks = self.start_checks(&planned)?;
         // The subqueries of pipes such as `union` inherit this hint, because their rows are counted too.
         let engine = self.with_hints(PlanHints {
             counts_rows: self.hints.counts_rows || planned.counts_rows(),
@@ -161,10 +158,42 @@ impl LogsqlEngine {
         match consumer {
             RowConsumer::Spans(on_spans) if planned.returns_whole_spans() => input.emit_spans(on_spans),
             _ => {
-                input.push_through(&mut pipeline, out)?;
-                pipeline.finish(out)
+                // A large response sends its headers before the query ends, so the first rows wait for the checks.
+                let mut checked_out = |rows: RowBlock| -> Result<RowDemand, ExecError> {
+                    self.finish_checks(&mut checks)?;
+                    out(rows)
+                };
+                input.push_through(&mut pipeline, &mut checked_out)?;
+                pipeline.finish(&mut checked_out)?;
+                self.finish_checks(&mut checks)
             }
         }
+    }
+
+    /// Checks a query that counts spans. With remote members, the returned task does so while the query runs.
+    fn start_checks(&self, planned: &PlannedQuery<'_>) -> Result<JoinSet<()>, ExecError> {
+        let mut checks = JoinSet::new();
+        // A residual filter may exclude the spans that the checks would find.
+        if planned.residual.is_none() && (planned.counts_rows() || matches!(planned.source, PipelineSource::Stats(_))) {
+            if self.session().has_remote_members() {
+                let engine = self.clone();
+                let plan = planned.plan.clone();
+                checks.spawn_on(
+                    async move { engine.session().check_counts(&plan).await },
+                    &self.inner.runtime,
+                );
+            } else {
+                self.wait(self.session().check_counts(&planned.plan))?;
+            }
+        }
+        Ok(checks)
+    }
+
+    fn finish_checks(&self, checks: &mut JoinSet<()>) -> Result<(), ExecError> {
+        if !checks.is_empty() {
+            self.wait(checks.join_next())?;
+        }
+        Ok(())
     }
 
     pub(super) fn exec_context(&self, query: &LogsqlQuery) -> ExecContext {

@@ -100,7 +100,16 @@ async fn run_query(
     let missed_spans = MissedSpanCheck::new(&program.selections, &steps);
     let limit = request.limit()?;
     let mut session = PromqlSession::begin(&api, request).await?;
-    let mut value = session.run_program(program, steps).await?;
+    let concurrency = session.query_session().concurrency();
+    let auxiliary = session.auxiliary();
+    let caveats = session.caveats().clone();
+    let check = async move {
+        missed_spans.run(&auxiliary, &caveats).await;
+        Ok(())
+    };
+    let (mut value, ()) = concurrency
+        .both(Box::pin(session.run_program(program, steps)), check)
+        .await?;
     if let PromqlValue::Vector(series) = &mut value {
         series.truncate(limit);
     }
@@ -109,8 +118,6 @@ async fn run_query(
     }
     check_query(&query, session.caveats());
     session.report_labels();
-    // This comes last, because the older spans that it reads must not cause warnings about labels.
-    missed_spans.run(&mut session).await;
     let renderer = session.renderer();
     let caveats = session.finish();
     Ok(render_success(renderer, &caveats, move |out| write(out, value, &steps)).await?)

@@ -15,6 +15,7 @@ use common_plan::query::{AggregateGroups, Column, QueryPlan, QueryResult, QueryS
 use futures::future::try_join_all;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use vtselect_runner::query::PlanConcurrency;
 use vtselect_runner::query::checks::ResultContents;
 use vtselect_traceql::ast::{MetricsExpr, MetricsFunction};
 
@@ -81,13 +82,20 @@ impl MetricsFunctionResult {
         let exemplars = ExemplarFinder::new(&function, stages, request.max_exemplars);
         let plans = exemplars.iter().flat_map(|exemplars| exemplars.plans(tenant));
         let exemplar_results = try_join_all(plans.map(|plan| session.run_plan(plan)));
-        let (result, exemplar_results) = match plan.shape {
-            // These plans use a lot of memory, so the exemplar plans run after the main plan.
-            QueryShape::SpanGroups(_) => (session.run_plan(plan).await?, exemplar_results.await?),
-            _ => tokio::try_join!(session.run_plan(plan), exemplar_results)?,
+        let exemplar_concurrency = match plan.shape {
+            // These plans use a lot of memory, so on local storage the exemplar plans run after the main plan.
+            QueryShape::SpanGroups(_) => session.concurrency(),
+            _ => PlanConcurrency::Concurrent,
         };
+        let results = exemplar_concurrency.both(Box::pin(session.run_plan(plan)), exemplar_results);
+        let check = async {
+            if let Some(plan) = &whole_plan {
+                session.check_counts(plan).await;
+            }
+            Ok(())
+        };
+        let ((result, exemplar_results), ()) = session.concurrency().both(results, check).await?;
         if let Some(plan) = whole_plan {
-            session.check_counts(&plan).await;
             let contents = ResultContents::from_result(&plan, &result);
             // The other subranges may have had labels. An empty result is checked against the whole range.
             if contents == ResultContents::Empty || plan.range == request.intervals.range() {

@@ -65,6 +65,7 @@ impl StreamingRangeQuery {
             },
             _ => (1, f64::NAN),
         };
+        let subrange_count = if session.streams_subranges() { subrange_count } else { 1 };
         let subranges = request.intervals.split_by_halving(subrange_count);
         let sent = SentSeriesState {
             series: BTreeSet::new(),

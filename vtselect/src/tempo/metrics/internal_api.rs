@@ -12,7 +12,6 @@ use crate::tempo::session::TempoSession;
 use common_model::ids::TenantId;
 use common_model::value::AttrValue;
 use common_plan::query::SpanFilter;
-use common_server::tenancy::OtherTenants;
 use std::sync::Arc;
 use vtselect_runner::query::QuerySession;
 use vtselect_traceql::ast::{FieldExpr, TraceQlBody, TraceQlQuery};
@@ -40,7 +39,7 @@ pub(crate) async fn query_series(
     intervals: MetricsIntervals,
     max_series: usize,
 ) -> Result<MetricsSeriesSet, QueryApiError<PlainTextFormat>> {
-    let tempo_session = TempoSession::new(session, OtherTenants::default());
+    let tempo_session = TempoSession::new(session);
     let run_query = async {
         let query = links::resolve_links(&tempo_session, tenant, intervals.range(), query).await?;
         let TraceQlBody::Metrics(metrics) = query.body else {

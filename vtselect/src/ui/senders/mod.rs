@@ -13,6 +13,7 @@ use crate::limit_caveat::report_limit;
 use axum::Json;
 use axum::extract::State;
 use common_model::time::UnixNanos;
+use common_plan::contract::CaveatReason;
 use common_plan::query::{QueryPlan, SpanFilter};
 use common_plan::schedule::while_blocked;
 use rejections::{RejectionCoverage, TenantRejections};
@@ -71,6 +72,10 @@ pub(super) async fn senders(State(api): State<Arc<UiApi>>, request: UiRequest) -
 async fn inspect_stored_spans(api: &UiApi, request: &UiRequest) -> Result<(UnixNanos, HealthByService), UiApiError> {
     // In a partial result, services would look quiet and parents would look missing.
     let session = Arc::new(request.begin_strict_session(api).await?);
+    if session.has_remote_members() || !session.scope().other_tenants.is_empty() {
+        let message = "rejected spans are listed only for the first tenant and this deployment";
+        session.caveats().add(CaveatReason::OmittedData, message);
+    }
     // The worker thread keeps the session alive after the client disconnects, so cancel it explicitly.
     let _cancel_guard = session.cancel_guard();
     let worker_session = session.clone();

@@ -125,10 +125,7 @@ impl ProviderFixture {
             request.header(*name, *value)
         });
         let mut request = request.body(Body::empty()).unwrap();
-        let gate = self
-            .access
-            .gate(RoutePermissions::new(&[(path, requirement)]), None)
-            .unwrap();
+        let gate = self.access.gate(RoutePermissions::new(&[(path, requirement)]), None);
         match gate.admit(&mut request, None).await {
             Ok(()) => Ok(request),
             Err(response) => {
@@ -348,7 +345,8 @@ async fn provider_header_overrides_other_credentials() {
         assert!(outcome.starts_with(expected), "{headers:?}: {outcome}");
     }
     let streams = fixture
-        .admit(
+        .admit_at(
+            "/tempopb.StreamingQuerier/Search",
             AccessRequirement::MultiTenantSelect,
             &[("content-type", "application/grpc")],
         )

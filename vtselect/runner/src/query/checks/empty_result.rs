@@ -11,6 +11,7 @@ use common_plan::query::{
     AggregateGroups, AggregateQuery, AttrLevel, Column, EventField, GroupKeyValue, LinkField, Predicate, QueryPlan,
     QueryResult, QueryShape, SpanField, SpanFilter, TraceOrder,
 };
+use futures::TryStreamExt as _;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -107,12 +108,21 @@ impl QuerySession {
         // Searches also match spans that started before their range.
         let earlier = TimeRange::new(range.start.saturating_sub(MAX_SPAN_DURATION), range.start);
         let overlaps = long_spans_ending_in(Duration::ZERO, range.start.0, u64::MAX);
-        for columns in required_attributes(plan).iter().take(MAX_CHECKED_CONDITIONS) {
-            if self.has_span(range, has_any(columns)).await?
-                || self.has_span(earlier, overlaps.clone().and(has_any(columns))).await?
-            {
+        let required = Vec::from_iter(required_attributes(plan).into_iter().take(MAX_CHECKED_CONDITIONS));
+        let mut probes = Vec::new();
+        for columns in &required {
+            let searches = vec![
+                (range, has_any(columns)),
+                (earlier, overlaps.clone().and(has_any(columns))),
+            ];
+            probes.push(self.first_with_span(searches));
+        }
+        let mut outcomes = self.concurrency().in_order(probes);
+        for columns in &required {
+            if outcomes.try_next().await?.flatten().is_some() {
                 continue;
             }
+            drop(outcomes);
             // Without any spans, the query is not the cause.
             if self.has_span(range, SpanFilter::All).await? {
                 let advice = self.suggest_level(range, columns).await?;
@@ -129,13 +139,15 @@ impl QuerySession {
         let Some((_, key)) = missing.first().and_then(attribute_name) else {
             return Ok(String::new());
         };
-        for column in [Column::span(key), Column::resource(key), Column::event(key)] {
-            let other = BTreeSet::from([column]);
-            if other.is_disjoint(missing) && self.has_span(range, has_any(&other)).await? {
-                return Ok(format!(", but some have {}", describe(&other)));
-            }
-        }
-        Ok(String::new())
+        let levels = [Column::span(key), Column::resource(key), Column::event(key)];
+        let mut others = Vec::from(levels.map(|column| BTreeSet::from([column])));
+        others.retain(|other| other.is_disjoint(missing));
+        let searches = others.iter().map(|other| (range, has_any(other))).collect();
+        let found = self
+            .first_with_span(searches)
+            .await?
+            .and_then(|index| others.get(index));
+        Ok(found.map_or_else(String::new, |other| format!(", but some have {}", describe(other))))
     }
 
     async fn check_roots(&self, range: TimeRange, filter: &SpanFilter) -> Result<(), QueryError> {

@@ -78,8 +78,13 @@ impl QuerySession {
             return;
         };
         let (earlier, is_missed) = window.missed_spans();
-        // Usually there are no such spans at all, and the lookups that some filters need are saved.
-        let mut outcome = self.has_span(earlier, is_missed.clone()).await;
+        // Usually there are no such spans at all, and the lookups that some filters need are saved. That is not
+        // worth a second round trip.
+        let mut outcome = if self.has_remote_members() {
+            Ok(true)
+        } else {
+            self.has_span(earlier, is_missed.clone()).await
+        };
         if matches!(outcome, Ok(true)) {
             outcome = self
                 .has_span(earlier, is_missed.and(plan.candidate_filter().into_owned()))

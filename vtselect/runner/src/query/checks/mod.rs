@@ -16,7 +16,8 @@ use common_plan::contract::{QueryCaveats, QueryError};
 use common_plan::query::{
     AggregateFunction, AggregateQuery, FunctionKind, QueryPlan, QueryResult, QueryShape, SpanFilter, TraceOrder,
 };
-use futures::TryStreamExt;
+use futures::future::join;
+use futures::{StreamExt as _, TryStreamExt as _};
 use std::time::Duration;
 
 /// A check may read older partitions than its query, and must not hold it up while object storage is unreachable.
@@ -35,8 +36,11 @@ impl QuerySession {
     pub async fn check_counts(&self, plan: &QueryPlan) {
         if self.runs_checks() {
             // Boxed, so that the futures of the callers stay small.
-            Box::pin(self.check_long_spans(plan)).await;
-            Box::pin(self.check_sampling(plan)).await;
+            join(
+                Box::pin(self.check_long_spans(plan)),
+                Box::pin(self.check_sampling(plan)),
+            )
+            .await;
         }
     }
 
@@ -81,6 +85,18 @@ impl QuerySession {
             (QueryResult::Traces { found, .. }, _) if !found.is_empty() => Ok(true),
             (_, caveats) => caveats.check_not_found().map(|()| false),
         }
+    }
+
+    /// Returns the index of the first search that [finds a span](Self::has_span).
+    async fn first_with_span(&self, searches: Vec<(TimeRange, SpanFilter)>) -> Result<Option<usize>, QueryError> {
+        let probes = Vec::from_iter(searches.into_iter().map(|(range, filter)| self.has_span(range, filter)));
+        let mut outcomes = self.concurrency().in_order(probes).enumerate();
+        while let Some((index, has_span)) = outcomes.next().await {
+            if has_span? {
+                return Ok(Some(index));
+            }
+        }
+        Ok(None)
     }
 
     /// Runs a plan with its own list of caveats. It may use a quarter of the remaining time.

@@ -46,6 +46,11 @@ impl UnionSource {
         self.opened_traces.lock().extend(ids);
     }
 
+    /// True if plans travel to another deployment.
+    pub fn has_remote_members(&self) -> bool {
+        self.targets.iter().flatten().any(|target| !target.member.is_local())
+    }
+
     fn is_lookup(&self, plan: &QueryPlan) -> bool {
         let opened = self.opened_traces.lock();
         !opened.is_empty() && required_traces(plan).is_some_and(|ids| ids.iter().all(|id| opened.contains(id)))
