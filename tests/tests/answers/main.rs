@@ -7,6 +7,7 @@ mod contract_engine;
 mod contract_memory;
 mod contract_remote;
 mod contract_tiering;
+mod federation;
 mod jaeger_conformance;
 mod jaeger_round_trip;
 mod languages;

@@ -12,6 +12,7 @@ mod documented_procedures;
 mod downsampling;
 mod duplicate_spans;
 mod erased_spans;
+mod federation;
 mod full_disk;
 mod genai_events;
 mod huge_trace;

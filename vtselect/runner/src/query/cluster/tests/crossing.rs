@@ -8,6 +8,7 @@ use common_model::time::UnixNanos;
 use common_model::value::Attribute;
 use common_plan::contract::PlanHints;
 use common_plan::query::graph::{CallFunction, ServiceGraphQuery};
+use common_plan::query::parts::{HiddenSpans, HiddenTraces, RestrictedQuery, TraceGrouping};
 use common_plan::query::traces::{SpanFunction, SpanGroupKey, SpanGroupsQuery, SummariesQuery};
 use common_plan::query::{AggregateGroups, CompareOp, Predicate, SpanExpr, TraceField};
 use std::ops::Range;
@@ -382,4 +383,43 @@ async fn conditions_see_a_trace_whose_parts_are_days_apart() {
     let context = QueryContext::unlimited().with_hints(PlanHints::for_search(true));
     let while_running = collect(&fixture.source, at_hour(3, best(3, TraceOrder::Newest)), context).await;
     assert_eq!(describe(&while_running.unwrap()).len(), 1);
+}
+
+/// Hides traces from a grouping, as a federating node does.
+fn without_traces(plan: &QueryPlan, traces: impl Iterator<Item = u64>) -> QueryPlan {
+    let grouping = match plan.shape.clone() {
+        QueryShape::SpanGroups(query) => TraceGrouping::Spans(query),
+        QueryShape::ServiceGraph(query) => TraceGrouping::Calls(query),
+        other => panic!("{other:?}"),
+    };
+    let hidden = vec![HiddenSpans {
+        starts: plan.range.into(),
+        traces: HiddenTraces::Listed(traces.map(|trace| span(trace, 0).trace_id).collect()),
+    }];
+    QueryPlan {
+        shape: QueryShape::Restricted(RestrictedQuery { grouping, hidden }),
+        ..plan.clone()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn traces_that_the_caller_hides_stay_hidden_in_split_slots() {
+    let partly_split = cluster(|slot, epoch| vec![if slot % 2 == 0 { 1 } else { u64::from(epoch) }]);
+    for mut fixture in [
+        partly_split,
+        cluster_with_new_owners(),
+        cluster_with_large_nodes(&[1, 2]),
+    ] {
+        fill(&mut fixture, 20);
+        // At the first level, all candidates of split slots are fetched.
+        for level in [FeatureLevel::SCALE_OUT, FeatureLevel::FIRST] {
+            fixture.cluster.state.lock().level = level;
+            for plan in [graph(CallFunction::Calls), counts_by_root()] {
+                // Some of these are in one epoch, and some cross.
+                let restricted = without_traces(&plan, (0..50).step_by(3));
+                assert!(total_count(&fixture.expected(&restricted)) < total_count(&fixture.expected(&plan)));
+                check(&fixture, &restricted).await;
+            }
+        }
+    }
 }

@@ -125,7 +125,7 @@ async fn traces_split_across_nodes_need_not_fit_in_memory_together() {
         }
     }
     let everything = fixture.expected(&search(usize::MAX));
-    let memory_limit = crate::query::cluster::memory_size::result_bytes(&everything) / 2;
+    let memory_limit = crate::query::memory_size::result_bytes(&everything) / 2;
     let run_query = async |plan: &QueryPlan| {
         let context = QueryContext::new(Duration::from_secs(60), memory_limit);
         collect(&fixture.source, plan.clone(), context).await.unwrap()

@@ -1,0 +1,11 @@
+//! Tests the union of several tenants and members against one store that has all their spans.
+
+mod comparison;
+mod configuration;
+mod contract;
+mod costs;
+mod fixture;
+mod layout;
+mod plans;
+mod random;
+mod rows;
