@@ -166,6 +166,11 @@ impl QueryRunner {
         self.federation.get_or_init(|| federation);
     }
 
+    /// Returns the members that queries may read.
+    pub fn federation(&self) -> &Federation {
+        self.federation.get().unwrap_or(&self.local_federation)
+    }
+
     /// Sets the model prices that all later queries use to compute costs. Only the first call has an effect.
     pub fn set_prices(&self, prices: HotReloaded<ModelPrices>) {
         self.prices.get_or_init(|| prices);
@@ -261,9 +266,7 @@ impl QueryRunner {
         plan: QueryPlan,
         hints: PlanHints,
     ) -> Result<QueryRunOutput, QueryError> {
-        if let QueryShape::TracesById(ids) = &plan.shape {
-            session.open_traces(ids);
-        }
+        session.open_traces_of(&plan);
         let search = matches!(plan.shape, QueryShape::Search { .. } | QueryShape::Summaries(_)).then(|| plan.clone());
         let result = session.execute_with_hints(plan, hints).await?;
         if let Some(plan) = &search {
@@ -289,6 +292,20 @@ impl QueryRunner {
         let timeout = timeout.map_or(self.max_duration, |timeout| timeout.min(self.max_duration));
         let mut session = self.new_session(tenant, timeout, request);
         session.permit = Some(self.admit(tenant, &session.scope, &session.context).await?);
+        Ok(session)
+    }
+
+    /// Like [`Self::begin`], for a session that reads only `source`.
+    pub async fn begin_on(
+        &self,
+        source: Arc<dyn SpanSource>,
+        tenant: TenantId,
+        request: QueryRequest,
+    ) -> Result<QuerySession, QueryError> {
+        let mut session = self.begin(tenant, None, request).await?;
+        session.local_source = source.clone();
+        session.source = Arc::new(MessageLinkSource::new(source, self.max_links));
+        session.union = None;
         Ok(session)
     }
 

@@ -5,7 +5,7 @@ use super::admission::AdmissionPermit;
 use super::concurrency::PlanConcurrency;
 use super::downsampling_client::DownsamplingClient;
 use super::duplicate_calls::DuplicateLookup;
-use super::federation::UnionSource;
+use super::federation::{MemberCall, MemberEndpoint, UnionSource};
 use crate::http::ResponseRenderer;
 use common_model::ids::{TenantId, TraceId};
 use common_model::span::sampling::SamplingRules;
@@ -159,6 +159,13 @@ impl QuerySession {
         }
     }
 
+    /// Calls [`Self::open_traces`] if `plan`, which the client has requested, fetches traces by id.
+    pub fn open_traces_of(&self, plan: &QueryPlan) {
+        if let QueryShape::TracesById(ids) = &plan.shape {
+            self.open_traces(ids);
+        }
+    }
+
     /// Returns a session of the same request that has [its own caveats](QueryContext::auxiliary). Dropping it does not
     /// end the request.
     #[must_use]
@@ -277,6 +284,26 @@ impl QuerySession {
             Ok(plan) => self.source_for(&plan).query(plan, context).await,
             Err(error) => Err(error),
         };
+        self.redact_and_log(parts)
+    }
+
+    /// Runs the plan of a federating node as it is. That node follows message links and computes LLM columns.
+    pub async fn stream_forwarded(
+        &self,
+        storage: &dyn MemberEndpoint,
+        plan: QueryPlan,
+        mut options: PlanOptions,
+        call: MemberCall,
+    ) -> Result<QueryResultStream, QueryError> {
+        // As in `tolerate_huge_traces`, the limit on spans applies only to traces that are displayed.
+        if let Some(limit) = options.trace_limit.as_mut().filter(|limit| limit.spans != usize::MAX) {
+            limit.spans = limit.spans.min(self.max_spans_per_trace.unwrap_or(usize::MAX));
+        }
+        let context = self.context.child().with_options(options);
+        self.redact_and_log(storage.query(plan, context, call).await)
+    }
+
+    fn redact_and_log(&self, parts: Result<QueryResultStream, QueryError>) -> Result<QueryResultStream, QueryError> {
         let parts = parts.inspect_err(|error| self.running.log_failure(error))?;
         let running = self.running.clone();
         let hides_scan_stats = self.hides_scan_stats;

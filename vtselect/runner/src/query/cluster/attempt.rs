@@ -6,6 +6,7 @@ use super::sent_rows::DeliveredRows;
 use common_cluster::{Extent, NodeId, NodeQuery, NodeResponsePart, NodeResponseStream, Slot, SlotSet, StorageNode};
 use common_model::ids::TraceId;
 use common_plan::contract::QueryError;
+use common_plan::query::parts::PartQuery;
 use common_plan::query::{Column, Predicate, QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter, TextMatch};
 use common_plan::wire::{WireSchema, decode_result};
 use futures::StreamExt as _;
@@ -229,7 +230,7 @@ fn restrict_to_extent(plan: &QueryPlan, extent: &Extent) -> QueryPlan {
     let mut plan = plan.clone();
     let is_in_extent = |slots: &SlotSet, id: TraceId| slots.contains(Slot::for_trace(id, extent.slots));
     match &mut plan.shape {
-        QueryShape::TracesById(ids) => {
+        QueryShape::TracesById(ids) | QueryShape::Part(PartQuery::Stored(ids)) => {
             let slots = extent.slot_set();
             ids.retain(|id| is_in_extent(&slots, *id));
         }

@@ -15,13 +15,18 @@ pub(super) async fn read_ahead(
     mut parts: QueryResultStream,
     context: &QueryContext,
 ) -> Result<QueryResultStream, QueryError> {
-    let mut buffered = Vec::new();
+    let mut buffered: Vec<(QueryResult, QueryContext)> = Vec::new();
     let mut row_bytes = 0;
     while row_bytes <= MAX_BUFFERED_ROW_BYTES {
         let Some(mut part) = parts.try_next().await? else {
             parts = stream::empty().boxed();
             break;
         };
+        // Parts mostly have the same groups, so their merged result is much smaller than their sum.
+        if let Some((mut merged, _memory)) = buffered.pop_if(|(last, _)| matches!(last, QueryResult::Groups { .. })) {
+            merged.merge(part);
+            part = merged;
+        }
         part.compact_if_needed(context);
         let bytes = result_bytes(&part);
         if matches!(part, QueryResult::Rows { .. }) {

@@ -1,9 +1,10 @@
 //! Finds and fetches crossing traces. Each target lists some of its traces, and the others look them up.
 
 use super::fanout::Fanout;
-use crate::query::fetched_traces::run_blocking;
+use super::lookup::required_traces;
+use crate::query::fetched_traces::{TRACES_PER_BATCH, run_blocking};
 use common_model::ids::TraceId;
-use common_model::time::TimeRange;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{CaveatReason, QueryError};
 use common_plan::query::parts::PartQuery;
 use common_plan::query::traces::TraceHorizon;
@@ -14,6 +15,9 @@ use tokio::time::Instant;
 
 /// The default of `--storage.maxTraceDuration`. It only affects traces with a root long after their first span.
 const MAX_TRACE_DURATION: Duration = Duration::from_secs(86_400);
+
+/// A batch has one trace for this many bytes of the memory limit, which suffices for a hundred ordinary spans.
+const BYTES_PER_FETCHED_TRACE: usize = 64 << 10;
 
 /// Limits the work of one plan on crossing traces, which may also take a third of the remaining time. Beyond it, the
 /// targets evaluate their fragments alone.
@@ -43,6 +47,16 @@ pub(super) fn horizon(plan: &QueryPlan) -> TraceHorizon {
 
 pub(super) fn deadline(fanout: &Fanout) -> Instant {
     Instant::now() + fanout.context.remaining() / 3
+}
+
+/// Returns the number of traces to fetch in one round trip.
+pub(super) fn batch_size(fanout: &Fanout) -> usize {
+    (fanout.context.memory_limit() / BYTES_PER_FETCHED_TRACE).max(TRACES_PER_BATCH)
+}
+
+/// Returns the traces of a lookup. They are always fetched, because the search for crossing traces skips archives.
+pub(super) fn opened_traces(fanout: &Fanout, plan: &QueryPlan) -> Option<Vec<TraceId>> {
+    required_traces(plan).filter(|_| fanout.call.is_lookup)
 }
 
 /// Returns `None` if `work` runs out of time or memory.
@@ -78,7 +92,11 @@ pub(super) fn to_lists(results: Vec<Option<QueryResult>>) -> Result<TraceLists, 
 }
 
 /// Returns the listed traces that cross. The lookups ignore windows, because a trace can continue across their ends.
-pub(super) async fn find(fanout: &Fanout, lists: &TraceLists) -> Result<BTreeSet<TraceId>, QueryError> {
+pub(super) async fn find(
+    fanout: &Fanout,
+    plan: &QueryPlan,
+    lists: &TraceLists,
+) -> Result<BTreeSet<TraceId>, QueryError> {
     let fanout = fanout.scoped();
     let mut plans = Vec::new();
     for (index, target) in fanout.targets.iter().enumerate() {
@@ -86,9 +104,15 @@ pub(super) async fn find(fanout: &Fanout, lists: &TraceLists) -> Result<BTreeSet
         fanout
             .context
             .reserve(size_of_val(ids.as_slice()), "looking for crossing traces")?;
+        // The cost is the number of traces times the number of days, so it would grow with the retention.
+        let range = if ids.len() <= TRACES_PER_BATCH {
+            TimeRange::ALL
+        } else {
+            TimeRange::new(horizon(plan).time, UnixNanos::MAX)
+        };
         plans.push((!ids.is_empty()).then(|| QueryPlan {
             tenant: target.tenant,
-            range: TimeRange::ALL,
+            range,
             filter: SpanFilter::All,
             shape: QueryShape::Part(PartQuery::Stored(ids)),
         }));

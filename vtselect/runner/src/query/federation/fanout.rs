@@ -2,13 +2,14 @@
 
 use super::buffer::MEMORY_PURPOSE;
 use super::crossing::CrossingBudget;
-use super::members::MemberCall;
+use super::members::{LOCAL_MEMBER, MemberCall};
 use super::targets::Target;
 use crate::query::memory_size::result_bytes;
 use common_model::ids::{TenantId, TraceId};
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream};
-use common_plan::query::{QueryPlan, QueryResult, RankedTrace, ScanStats};
+use common_plan::query::{QueryPlan, QueryResult, QueryShape, RankedTrace, ScanStats};
 use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Bounds the memory of a query over many tenants.
@@ -39,7 +40,10 @@ impl Fanout {
 
     /// Limits `plan` to the window of each target, so that each span counts once.
     pub(super) fn clipped(&self, plan: &QueryPlan) -> TargetPlans {
-        self.targets.iter().map(|target| target.clip(plan)).collect()
+        self.targets
+            .iter()
+            .map(|target| target.clip(plan, &self.context))
+            .collect()
     }
 
     pub(super) fn unclipped(&self, plan: &QueryPlan) -> TargetPlans {
@@ -48,16 +52,36 @@ impl Fanout {
 
     /// Returns the result parts of all targets, in any order.
     pub(super) fn stream(&self, plans: TargetPlans) -> QueryResultStream {
-        let mut responses = Vec::new();
+        stream::select_all(self.member_streams(plans)).boxed()
+    }
+
+    /// Returns the result parts of each member.
+    pub(super) fn member_streams(&self, plans: TargetPlans) -> Vec<QueryResultStream> {
+        let has_rows = plans
+            .iter()
+            .flatten()
+            .any(|plan| matches!(plan.shape, QueryShape::Rows(_)));
+        let mut members: BTreeMap<&str, Vec<QueryResultStream>> = BTreeMap::new();
         for (target, plan) in self.targets.iter().zip(plans) {
             if let Some(plan) = plan {
                 let response = target.clone().query(plan, self.context.clone(), self.call.clone());
-                responses.push(response.try_flatten_stream().boxed());
+                members
+                    .entry(&target.member.name)
+                    .or_default()
+                    .push(response.try_flatten_stream().boxed());
             }
         }
-        stream::iter(responses)
-            .flatten_unordered(MAX_CONCURRENT_TARGETS)
-            .boxed()
+        let mut streams = Vec::new();
+        for (name, responses) in members {
+            // Each local plan would queue its unread rows in the memory of this query.
+            let limit = if has_rows && name == LOCAL_MEMBER {
+                1
+            } else {
+                MAX_CONCURRENT_TARGETS
+            };
+            streams.push(stream::iter(responses).flatten_unordered(limit).boxed());
+        }
+        streams
     }
 
     /// Returns the result of each target that has a plan.

@@ -3,14 +3,15 @@
 
 use super::buffer::MEMORY_PURPOSE;
 use super::crossing::{self, TraceLists};
-use super::fanout::Fanout;
-use crate::query::fetched_traces::{TRACES_PER_BATCH, compile_grouping};
+use super::fanout::{Fanout, TargetPlans};
+use crate::query::PlanConcurrency;
+use crate::query::fetched_traces::compile_grouping;
 use common_model::ids::TraceId;
 use common_model::time::TimeRange;
 use common_plan::contract::{QueryError, QueryResultStream};
 use common_plan::query::graph::CHILD_SEARCH_MARGIN;
 use common_plan::query::parts::{HiddenSpans, HiddenTraces, PartQuery, RestrictedQuery, TraceGrouping};
-use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape, RankedTrace, ScanStats, SpanFilter};
+use common_plan::query::{QueryPlan, QueryResult, QueryShape, RankedTrace, ScanStats, SpanFilter};
 use futures::{StreamExt, stream};
 use std::collections::BTreeSet;
 
@@ -20,6 +21,10 @@ pub(super) async fn evaluate(
     plan: &QueryPlan,
     grouping: TraceGrouping,
 ) -> Result<QueryResultStream, QueryError> {
+    if let Some(traces) = crossing::opened_traces(fanout, plan) {
+        let groups = group_traces(&fanout.scoped(), plan, &traces).await?;
+        return Ok(stream::iter([Ok(groups)]).boxed());
+    }
     let work = group_crossing_traces(fanout.scoped(), plan);
     let Some((traces, groups)) = crossing::within_budget(crossing::deadline(fanout), work)
         .await?
@@ -36,8 +41,7 @@ pub(super) async fn evaluate(
         }];
         target_plan.shape = QueryShape::Restricted(RestrictedQuery { grouping, hidden });
     }
-    let stats = ScanStats::default();
-    let own_part = stream::iter([Ok(QueryResult::Groups { groups, stats })]);
+    let own_part = stream::iter([Ok(groups)]);
     Ok(own_part.chain(fanout.stream(fanout.clipped(&target_plan))).boxed())
 }
 
@@ -45,16 +49,21 @@ pub(super) async fn evaluate(
 async fn group_crossing_traces(
     fanout: Fanout,
     plan: &QueryPlan,
-) -> Result<Option<(Vec<TraceId>, AggregateGroups)>, QueryError> {
+) -> Result<Option<(Vec<TraceId>, QueryResult)>, QueryError> {
     let Some(lists) = list_traces(&fanout, plan).await? else {
         return Ok(None);
     };
-    let traces = Vec::from_iter(crossing::find(&fanout, &lists).await?);
+    let traces = Vec::from_iter(crossing::find(&fanout, plan, &lists).await?);
     if traces.len() > fanout.budget.fetched_traces {
         return Ok(None);
     }
+    let groups = group_traces(&fanout, plan, &traces).await?;
+    Ok(Some((traces, groups)))
+}
+
+async fn group_traces(fanout: &Fanout, plan: &QueryPlan, traces: &[TraceId]) -> Result<QueryResult, QueryError> {
     let (mut groups, add_trace) = compile_grouping(plan, crossing::horizon(plan), fanout.context.clone())?;
-    for batch in traces.chunks(TRACES_PER_BATCH) {
+    for batch in traces.chunks(crossing::batch_size(fanout)) {
         let previous_bytes = groups.memory_bytes();
         let add_trace = add_trace.clone();
         let add_batch = move |batch: &[RankedTrace]| {
@@ -63,11 +72,12 @@ async fn group_crossing_traces(
             }
             Ok::<_, QueryError>(groups)
         };
-        groups = crossing::evaluate_batch(&fanout, batch.to_vec(), add_batch).await??;
+        groups = crossing::evaluate_batch(fanout, batch.to_vec(), add_batch).await??;
         let growth = groups.memory_bytes().saturating_sub(previous_bytes);
         fanout.context.reserve(growth, MEMORY_PURPOSE)?;
     }
-    Ok(Some((traces, groups)))
+    let stats = ScanStats::default();
+    Ok(QueryResult::Groups { groups, stats })
 }
 
 /// Lists the traces that may cross, or returns `None` if there are too many.
@@ -95,16 +105,22 @@ async fn list_traces(fanout: &Fanout, plan: &QueryPlan) -> Result<Option<TraceLi
             limit: max_rootless,
         }),
     };
-    let (candidates, rootless) = tokio::try_join!(
-        fanout.collect_each(fanout.clipped(&candidates)),
-        fanout.collect_each(fanout.unclipped(&rootless)),
-    )?;
-    for (results, limit) in [(candidates, max_candidates), (rootless, max_rootless)] {
-        let lists = crossing::to_lists(results)?;
-        let distinct: BTreeSet<&TraceId> = lists.iter().flatten().collect();
-        if distinct.len() <= limit {
+    let listings = vec![
+        list(fanout, fanout.clipped(&candidates), max_candidates),
+        list(fanout, fanout.unclipped(&rootless), max_rootless),
+    ];
+    let mut listings = PlanConcurrency::Concurrent.in_order(listings);
+    while let Some(outcome) = listings.next().await {
+        if let Some(lists) = outcome? {
             return Ok(Some(lists));
         }
     }
     Ok(None)
+}
+
+/// Returns `None` if the targets list more than `limit` traces.
+async fn list(fanout: &Fanout, plans: TargetPlans, limit: usize) -> Result<Option<TraceLists>, QueryError> {
+    let lists = crossing::to_lists(fanout.collect_each(plans).await?)?;
+    let distinct: BTreeSet<&TraceId> = lists.iter().flatten().collect();
+    Ok((distinct.len() <= limit).then_some(lists))
 }

@@ -8,12 +8,14 @@ use std::sync::Arc;
 pub fn required_traces(plan: &QueryPlan) -> Option<Vec<TraceId>> {
     match &plan.shape {
         QueryShape::TracesById(ids) => Some(ids.clone()),
-        QueryShape::Rows(_) | QueryShape::Aggregate(_) | QueryShape::Columns | QueryShape::Summaries(_) => {
-            required_values(&plan.filter)?
-                .iter()
-                .map(|id| id.parse().ok())
-                .collect()
-        }
+        QueryShape::Rows(_)
+        | QueryShape::Aggregate(_)
+        | QueryShape::SpanGroups(_)
+        | QueryShape::Columns
+        | QueryShape::Summaries(_) => required_values(&plan.filter)?
+            .iter()
+            .map(|id| id.parse().ok())
+            .collect(),
         _ => None,
     }
 }

@@ -132,6 +132,16 @@ impl Federation {
         )
     }
 
+    /// Returns the tenant of this deployment's storage that requests for `tenant` read, if there is one.
+    pub fn local_tenant(&self, tenant: TenantId) -> Option<TenantId> {
+        self.members.iter().find(|member| member.is_local())?.map_tenant(tenant)
+    }
+
+    pub fn remote_member_names(&self) -> Vec<String> {
+        let remote = self.members.iter().filter(|member| !member.is_local());
+        remote.map(|member| member.name.clone()).collect()
+    }
+
     pub fn member_names(&self) -> Vec<&str> {
         self.members.iter().map(|member| member.name.as_str()).collect()
     }

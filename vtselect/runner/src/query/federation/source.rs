@@ -12,6 +12,7 @@ use common_model::ids::{TenantId, TraceId};
 use common_plan::contract::{CaveatReason, QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::parts::TraceGrouping;
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, TraceOrder};
+use futures::future::try_join_all;
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashSet};
@@ -142,7 +143,11 @@ async fn rows(fanout: &Fanout, plan: &QueryPlan) -> Result<QueryResultStream, Qu
         fanout.clipped(plan)
     };
     // The consumer may send its headers or stop after the first rows, and should know of failed members by then.
-    read_ahead(fanout.stream(plans), &fanout.context).await
+    let mut responses = Vec::new();
+    for parts in fanout.member_streams(plans) {
+        responses.push(read_ahead(parts, &fanout.context));
+    }
+    Ok(stream::select_all(try_join_all(responses).await?).boxed())
 }
 
 /// Ranks the matching traces, and then fetches the best ones from all targets.

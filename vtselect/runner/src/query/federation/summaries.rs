@@ -24,6 +24,16 @@ pub(super) async fn evaluate(
     if query.limit == 0 {
         return Ok(QueryResult::empty_for(plan));
     }
+    if let Some(traces) = crossing::opened_traces(fanout, plan) {
+        let search = Search {
+            fanout: fanout.clone(),
+            plan,
+            query,
+        };
+        let mut matches = Matches::default();
+        search.replace_summaries(&mut matches, traces).await?;
+        return Ok(matches.into_result(plan));
+    }
     // A few spare matches are cheaper than a second round.
     let mut limit = query.limit.saturating_add(query.limit / 4);
     let mut deadline = None;
@@ -183,18 +193,22 @@ impl Search<'_> {
         let cutoff = matches.ranking.cutoff.into_iter().chain(candidates.cutoff).min();
         let crossing = self.find_crossing(&matches.ranking, &candidates).await?;
         let mut rest = crossing.as_slice();
+        // A small batch usually has enough matches.
+        let mut batch_size = TRACES_PER_BATCH;
         while !rest.is_empty() {
-            let (batch, later) = rest.split_at(rest.len().min(TRACES_PER_BATCH).min(*fetch_budget));
+            let (batch, later) = rest.split_at(rest.len().min(batch_size).min(*fetch_budget));
             let Some(last) = batch.last().copied() else {
                 return Ok(Outcome::OverBudget);
             };
             *fetch_budget -= batch.len();
-            self.replace_summaries(matches, batch).await?;
+            let ids = batch.iter().map(|(_, id)| *id).collect();
+            self.replace_summaries(matches, ids).await?;
             // A trace never ranks higher than its best candidate span.
             if matches.suffice(Some(last), self.query.limit) {
                 break;
             }
             rest = later;
+            batch_size = crossing::batch_size(&self.fanout);
         }
         Ok(if matches.suffice(cutoff, self.query.limit) {
             Outcome::Exact
@@ -220,14 +234,14 @@ impl Search<'_> {
                 }
             }
         }
-        let mut crossing = crossing::find(&self.fanout, &lists).await?;
+        let mut crossing = crossing::find(&self.fanout, self.plan, &lists).await?;
         keys.sort_unstable();
         // Keeps only the best key of each trace.
         keys.retain(|(_, id)| crossing.remove(id));
         Ok(keys)
     }
 
-    async fn replace_summaries(&self, matches: &mut Matches, batch: &[SortKey]) -> Result<(), QueryError> {
+    async fn replace_summaries(&self, matches: &mut Matches, ids: Vec<TraceId>) -> Result<(), QueryError> {
         let program = CompiledTraceQuery::with_summaries(&self.plan.filter, self.query)?;
         let range = SearchRange::for_plan(self.plan, &self.fanout.context);
         let horizon = crossing::horizon(self.plan);
@@ -237,9 +251,9 @@ impl Search<'_> {
                 .filter_map(|found| program.summarize_trace(&horizon.apply(&found.trace), range))
                 .collect()
         };
-        let ids = batch.iter().map(|(_, id)| *id).collect();
-        let summaries = crossing::evaluate_batch(&self.fanout, ids, summarize).await?;
-        for (_, id) in batch {
+
+        let summaries = crossing::evaluate_batch(&self.fanout, ids.clone(), summarize).await?;
+        for id in &ids {
             matches.summaries.remove(id);
         }
         for summary in summaries {

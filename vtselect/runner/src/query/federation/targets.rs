@@ -4,7 +4,9 @@ use super::buffer::read_ahead;
 use super::members::{Federation, Member, MemberCall, MemberEndpoint};
 use crate::http::UsedMirrors;
 use common_model::ids::TenantId;
+use common_model::time::TimeRange;
 use common_plan::contract::{CaveatReason, QueryContext, QueryError, QueryResultStream};
+use common_plan::query::traces::SearchRange;
 use common_plan::query::{QueryPlan, QueryShape};
 use common_server::running_queries::{MemberSelection, QueryScope};
 use futures::future::{join_all, ready};
@@ -93,8 +95,14 @@ impl Target {
     }
 
     /// Returns `plan` for the member's window, or `None` if the member has nothing to contribute.
-    pub(super) fn clip(&self, plan: &QueryPlan) -> Option<QueryPlan> {
-        let range = self.member.clip(plan.range)?;
+    pub(super) fn clip(&self, plan: &QueryPlan, context: &QueryContext) -> Option<QueryPlan> {
+        let start = plan.range.start;
+        let range = if start > self.member.window.end && SearchRange::for_plan(plan, context).matches_overlap {
+            // Spans that started in the window may still have been running.
+            TimeRange::new(start, start)
+        } else {
+            self.member.clip(plan.range)?
+        };
         Some(QueryPlan { range, ..plan.clone() })
     }
 
@@ -195,10 +203,16 @@ impl Target {
             None => owners.push(self.member.clone()),
             Some(owner) if owner.name == self.member.name => {}
             Some(owner) => {
-                return Err(QueryError::Unavailable(format!(
+                let reason = format!(
                     "it is the same deployment as member {}; remove one of them from the configuration",
                     owner.name
-                )));
+                );
+                // Its other mirrors have the same spans too.
+                let mirrors = 0..self.member.mirrors.len();
+                self.failures
+                    .lock()
+                    .extend(mirrors.map(|index| (index, reason.clone())));
+                return Err(QueryError::Unavailable(reason));
             }
         }
         Ok(())
