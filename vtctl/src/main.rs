@@ -3,6 +3,7 @@
 
 mod alert_preview;
 mod aliases;
+mod archive;
 mod argument_error;
 mod backup;
 mod bucket;
@@ -14,6 +15,7 @@ mod downsampling;
 mod erase;
 mod escaped_output;
 mod export;
+mod federation;
 mod fields;
 mod flags;
 mod import;
@@ -34,7 +36,7 @@ mod verdict;
 mod verify;
 
 use bucket::BucketAction;
-use commands::CliArguments;
+use commands::{CliArguments, CliCommand};
 use common_model::ids::TenantId;
 use common_server::api::admin::AdminEffectResponse;
 use connection::{ConnectionError, NodeHttpClient};
@@ -182,6 +184,9 @@ async fn resolve_addrs(
 async fn run_command(client: &NodeHttpClient, arguments: &CliArguments, out: &mut impl Write) -> Result<(), CliError> {
     let tenant = resolve_tenant(client, arguments).await?;
     let request = dispatch::to_request(&arguments.command, tenant, &default_snapshot_name());
+    if let (CliCommand::Status, CliRequest::GetJson(path)) = (&arguments.command, &request) {
+        return show_status(client, arguments, path, out).await;
+    }
     let addrs = &resolve_addrs(client, arguments, request.api()).await?;
     if matches!(request.api(), Some(NodeApi::Select | NodeApi::Insert)) {
         client.set_tenant(tenant.map(TenantRef::Id));
@@ -247,6 +252,7 @@ async fn run_command(client: &NodeHttpClient, arguments: &CliArguments, out: &mu
             let effect = serde_json::from_str::<AdminEffectResponse>(&body)?.effect;
             return show_effect(effect, true, arguments.json, out);
         }
+        CliRequest::Archive(command_args) => archive::run(client, addrs, &command_args).await?,
         CliRequest::Export(command_args) => {
             serde_json::to_string(&export::run(client, addrs, &command_args, tenant).await?)?
         }
@@ -325,6 +331,29 @@ async fn run_command(client: &NodeHttpClient, arguments: &CliArguments, out: &mu
         }
     };
     print(&body, arguments.json, out)
+}
+
+async fn show_status(
+    client: &NodeHttpClient,
+    arguments: &CliArguments,
+    path: &str,
+    out: &mut impl Write,
+) -> Result<(), CliError> {
+    let storage = match resolve_addrs(client, arguments, Some(NodeApi::Storage)).await {
+        Ok(addrs) => Ok(requests::get(client, &addrs, path).await?),
+        Err(error) => Err(error),
+    };
+    let members = federation::find_members(client, &arguments.addr).await;
+    let storage = match storage {
+        // A node that only federates names no storage nodes.
+        Err(CliError::Routing(routing::RoutingError::NotFound { failures, .. }))
+            if failures.is_empty() && !members.is_empty() =>
+        {
+            "{}".to_owned()
+        }
+        storage => storage?,
+    };
+    print(&federation::add_to_status(&storage, &members)?, arguments.json, out)
 }
 
 /// Returns a description of what an admin request would do, from a dry run.

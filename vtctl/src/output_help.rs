@@ -29,6 +29,7 @@ Output for a cluster:
   settings                the cluster settings. See `vtctl settings --help`, also for the next two
   pending_changes         flag changes that need confirmation
   trash                   expired partitions that can be restored
+  federation              each URL of the other deployments that a select node queries, and its health. Also for a vtsingle
   cluster                 id of the cluster
   epoch                   number of the current slot placement. It increases with each change and each verification
   version                 number of changes to the cluster state

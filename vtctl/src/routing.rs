@@ -5,6 +5,7 @@
 //! its own errors.
 
 use super::connection::NodeHttpClient;
+use super::federation::fetch_members;
 use super::requests::{self, NodeRequestError};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use hyper::{Method, Uri};
@@ -170,8 +171,16 @@ async fn probe(client: &NodeHttpClient, addr: &str, api: NodeApi) -> ProbeResult
     }
     match requests::send(client, addr, Method::GET, "/flags", "", PROBE_TIMEOUT).await {
         Ok(flags) if is_other_component(&flags, api) => {
+            let mut named: Vec<&str> = named_nodes(&flags).collect();
+            if !is_other_component(&flags, NodeApi::Select) {
+                // `--storageNode` may list other deployments, which must not get the commands for this one.
+                let members = fetch_members(client, &[addr.to_owned()]).await;
+                named.retain(|node| members.iter().all(|member| member.name != *node));
+            }
             // Once TLS is in use, credentials are never sent without it.
-            let named = named_nodes(&flags).map(|node| client.member_addr(&resolve_loopback(node, addr)));
+            let named = named
+                .into_iter()
+                .map(|node| client.member_addr(&resolve_loopback(node, addr)));
             ProbeResult::OtherComponent(named.collect())
         }
         _ => ProbeResult::Usable { is_standalone: false },

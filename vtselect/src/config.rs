@@ -9,6 +9,7 @@ use common_base::memory::MemoryBudget;
 use common_model::span::sampling::{SamplingRules, SamplingSettings, SamplingSource};
 use common_model::span::weight::MAX_WEIGHT;
 use common_server::http::{CorsPolicy, OriginPattern};
+use std::path::PathBuf;
 use std::time::Duration;
 use vtselect_genai::PricesConfig;
 use vtselect_runner::query::{AllowPartial, GigabytePrice, PRICE_FLAG, QueryRunnerOptions};
@@ -133,6 +134,11 @@ pub struct SelectConfig {
     #[arg(long = "mcp.disable")]
     pub mcp_disable: bool,
 
+    /// TOML file that lists other deployments, which queries then also read, and the archive. With it, a vtselect needs no
+    /// --storageNode
+    #[arg(long = "federation.config", value_name = "FILE")]
+    pub federation_config: Option<PathBuf>,
+
     /// Not a flag: the budget of the whole process.
     #[arg(skip)]
     pub memory_budget: MemoryBudget,
@@ -226,6 +232,7 @@ impl Default for SelectConfig {
             retention_trial_spans: 3_000_000,
             usage_currency: "USD".to_owned(),
             mcp_disable: false,
+            federation_config: None,
             memory_budget: MemoryBudget::default(),
             prices: PricesConfig::default(),
             remote_write: RemoteWriteConfig::default(),

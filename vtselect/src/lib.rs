@@ -6,10 +6,12 @@
 //! A *store* is one instance of the storage engine, either in this process or on a storage node.
 
 mod api_error;
+mod archive;
 mod compression;
 mod config;
 mod erase;
 mod export;
+mod federation;
 mod http_client;
 pub mod jaeger;
 mod limit_caveat;

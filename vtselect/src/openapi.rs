@@ -1,7 +1,9 @@
 //! Assembles the OpenAPI description of vtselect's own HTTP APIs. Third-party protocols have their own specifications.
 
+use crate::archive::ArchiveOpenApi;
 use crate::erase::ErasureOpenApi;
 use crate::export::ExportOpenApi;
+use crate::federation::FederationOpenApi;
 use crate::logsql::api::analysis_openapi;
 use crate::notifier::AlertPreviewOpenApi;
 use crate::retention::RetentionOpenApi;
@@ -15,7 +17,9 @@ pub fn openapi() -> utoipa::openapi::OpenApi {
         .merge_from(RetentionOpenApi::openapi())
         .merge_from(UsageOpenApi::openapi())
         .merge_from(ExportOpenApi::openapi())
+        .merge_from(ArchiveOpenApi::openapi())
         .merge_from(AlertPreviewOpenApi::openapi())
+        .merge_from(FederationOpenApi::openapi())
         .merge_from(analysis_openapi())
 }
 

@@ -1,8 +1,10 @@
 //! Assembles the HTTP routes, middleware and gRPC services of the query APIs.
 
+use crate::archive::{self, Archive, Archiver};
 use crate::compression::restrict_encodings;
 use crate::erase::{self, EraseApi, ErasureClient};
 use crate::export;
+use crate::federation::FederationService;
 use crate::jaeger::{self, JaegerApi};
 use crate::logsql::api::{self as logsql, LogsqlApi};
 use crate::mcp;
@@ -30,7 +32,7 @@ use common_server::tenancy::TenantLimiter;
 use std::io;
 use std::sync::Arc;
 use tower_http::compression::{CompressionLayer, CompressionLevel};
-use vtselect_runner::http::{add_caveat_headers, add_cost_headers, track_body_memory};
+use vtselect_runner::http::{add_caveat_headers, add_cost_headers, add_mirror_header, track_body_memory};
 use vtselect_runner::query::{DownsamplingClient, QueryRunner};
 
 /// Base paths of the Jaeger API: the one that VictoriaTraces uses, and a short one.
@@ -89,8 +91,10 @@ pub struct QueryApis {
     /// read its tenant from the metadata with [`common_server::tenancy::tenant_from_headers`], and have its path in
     /// [`REQUIRED_PERMISSIONS`].
     pub grpc: GrpcServices,
+    pub(crate) federation: Arc<FederationService>,
     runner: Arc<QueryRunner>,
     prometheus: Arc<PrometheusApi>,
+    archiver: Arc<Archiver>,
     config: SelectConfig,
 }
 
@@ -102,7 +106,7 @@ impl QueryApis {
     /// Fails if the socket cannot be bound.
     pub async fn serve_jaeger(&self, service: &mut ServerProcess, tls: Option<ServerTls>) -> io::Result<()> {
         let listener = bind(&self.config.jaeger_listen_addr).await?;
-        let api = || JaegerApi::new(&self.config, self.runner.clone());
+        let api = || JaegerApi::new(&self.config, self.runner.clone()).with_archiver(self.archiver.clone());
         let grpc_routes = jaeger::grpc::register_services(GrpcServices::default(), api());
         // Both routers have a fallback, and the HTTP API's must be the one that is used.
         let grpc_routes = grpc_routes.into_router(service.lifecycle()).await.reset_fallback();
@@ -114,6 +118,21 @@ impl QueryApis {
             routes,
             RoutePermissions::new(JAEGER_REQUIRED_PERMISSIONS).and(REQUIRED_PERMISSIONS),
         )
+    }
+
+    /// Connects the members and the archive of `--federation.config`, if that is set. Must be called within a Tokio
+    /// runtime.
+    ///
+    /// # Errors
+    /// Fails if the file, or one that it names, cannot be read or is invalid.
+    pub fn start_federation(&self) -> io::Result<()> {
+        if let Some(path) = &self.config.federation_config {
+            self.federation.connect_file(path)?;
+        }
+        if let Some(archive) = self.federation.archive() {
+            self.set_archive(archive);
+        }
+        Ok(())
     }
 
     /// Starts sending span metrics by Prometheus remote write, if that is configured. In a cluster, the nodes take
@@ -145,9 +164,14 @@ impl QueryApis {
         Ok(self)
     }
 
+    /// Enables copying to `archive`, and makes erasures report its matches.
+    pub(crate) fn set_archive(&self, archive: Arc<Archive>) {
+        self.archiver.set_archive(archive);
+    }
+
     /// Adds the erasure endpoints.
     pub fn with_erasure(self, erasers: ErasureClient) -> Self {
-        let routes = EraseApi::new(&self.config, self.runner.clone(), erasers).router();
+        let routes = EraseApi::new(&self.config, self.runner.clone(), erasers, self.archiver.clone()).router();
         let routes = with_query_layers(Router::new().nest(erase::BASE, routes), &self.runner);
         Self {
             http: self.http.merge(routes),
@@ -178,7 +202,8 @@ impl QueryApis {
             MCP_RESOURCE_PATHS
         };
         let oauth_routes = well_known::router(process_info.access.clone(), oauth_resources);
-        let ui_routes = UiApi::new(self.runner.clone(), &self.config, process_info)?.router();
+        let ui_routes = UiApi::new(self.runner.clone(), &self.config, process_info)?;
+        let ui_routes = ui_routes.with_federation(self.federation.clone()).router();
         let ui_routes = ui_routes.merge(oauth_routes);
         Ok(Self {
             http: self.http.merge(with_query_layers(ui_routes, &self.runner)),
@@ -195,17 +220,21 @@ pub fn query_apis(
     pool: Arc<QueryThreadPool>,
     quotas: Option<Arc<TenantLimiter>>,
 ) -> QueryApis {
-    let runner = Arc::new(QueryRunner::new(config.runner_options(), source, pool).with_quotas(quotas));
+    let runner = Arc::new(QueryRunner::new(config.runner_options(), source.clone(), pool).with_quotas(quotas));
+    let federation = Arc::new(FederationService::new(runner.clone(), source));
     let streaming = StreamingQuerier::server(TempoApi::new(config, runner.clone()));
     let prometheus = Arc::new(PrometheusApi::new(config, runner.clone()));
+    let archiver = Arc::new(Archiver::new(runner.clone()));
     QueryApis {
-        http: routes(config, runner.clone(), prometheus.clone()),
+        http: routes(config, runner.clone(), prometheus.clone(), archiver.clone()).merge(federation.router()),
         grpc: jaeger::grpc::register_services(
             GrpcServices::default().with(streaming),
-            JaegerApi::new(config, runner.clone()),
+            JaegerApi::new(config, runner.clone()).with_archiver(archiver.clone()),
         ),
+        federation,
         runner,
         prometheus,
+        archiver,
         config: config.clone(),
     }
 }
@@ -221,16 +250,23 @@ pub fn http_router(
 }
 
 /// Builds the routes of all query APIs, plus the admin endpoints for running queries.
-fn routes(config: &SelectConfig, runner: Arc<QueryRunner>, prometheus: Arc<PrometheusApi>) -> Router {
+fn routes(
+    config: &SelectConfig,
+    runner: Arc<QueryRunner>,
+    prometheus: Arc<PrometheusApi>,
+    archiver: Arc<Archiver>,
+) -> Router {
     let admin_routes = queries_router(runner.queries().clone());
     let mut router = victoriatraces::router();
     for base in JAEGER_BASE_PATHS {
-        router = router.nest(base, JaegerApi::new(config, runner.clone()).router());
+        let jaeger = JaegerApi::new(config, runner.clone()).with_archiver(archiver.clone());
+        router = router.nest(base, jaeger.router());
     }
     router = router.nest(prometheus::BASE_PATH, prometheus.router());
     router = router.nest(tempo::BASE_PATH, TempoApi::new(config, runner.clone()).router());
     router = router.merge(UsageApi::new(config, runner.clone()).router());
     router = router.nest(zipkin::BASE, ZipkinApi::new(config, runner.clone()).router());
+    router = router.merge(archive::router(archiver));
     router = router.merge(export::router(runner.clone()));
     router = router.merge(notifier::preview_router(&config.notifier, runner.clone()));
     router = router.nest(logsql::BASE, LogsqlApi::new(runner.clone()).router());
@@ -247,6 +283,7 @@ fn with_query_layers(router: Router, runner: &QueryRunner) -> Router {
     router
         .layer(from_fn(add_caveat_headers))
         .layer(from_fn(add_cost_headers))
+        .layer(from_fn(add_mirror_header))
         .layer(from_fn_with_state(runner.body_memory().clone(), track_body_memory))
         .layer(from_fn(victoriatraces::handle_options))
         .layer(from_fn(count_requests))

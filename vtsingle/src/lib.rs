@@ -142,6 +142,7 @@ pub async fn run(
         .with_retention_rules(DownsamplingClient::local(services.downsampling.clone()))
         .with_web_ui(process_info)
         .map_err(SetupError::Io)?;
+    queries.start_federation().map_err(SetupError::Io)?;
     queries.start_remote_write(None).map_err(SetupError::Io)?;
     queries
         .start_notifier(&config.http_listen_addr, &config.http)

@@ -31,6 +31,8 @@ const UNDESCRIBED_PREFIXES: &[&str] = &[
     "/tempopb.",
     "/vt.v1.",
     "/zipkin.proto3.",
+    // The binary protocol between deployments.
+    "/select/plan",
     // The web UI and its private API.
     "/select/ui/",
     "/select/vmui",

@@ -42,7 +42,7 @@ pub async fn run(
     let http = bind(&config.http_listen_addr).await?;
     let grpc = bind(&config.otlp_grpc_listen_addr).await?;
     let grpc_tls = config.otlp_grpc_tls.server(&config.http.tls)?;
-    let mut node = FrontendNode::start(config.storage_nodes, &config.secret, &config.http, flags, metrics)?;
+    let mut node = FrontendNode::start(Some(config.storage_nodes), &config.secret, &config.http, flags, metrics)?;
     node.service.change_limits(|limits| {
         config.insert.raise_connection_limits(limits);
         config.connection_age.apply(limits);

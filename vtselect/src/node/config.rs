@@ -1,6 +1,7 @@
 //! Command-line flags of `vtselect`: its listen address and the flags of its components.
 
 use crate::config::SelectConfig;
+use crate::federation::MemberCredentialsConfig;
 use clap::{Args, Command};
 use common_base::config::{ListenAddr, Period};
 use common_base::memory::MemoryConfig;
@@ -27,6 +28,8 @@ pub struct SelectNodeConfig {
     pub connection_age: ConnectionAgeConfig,
     #[command(flatten, next_help_heading = "Cluster")]
     pub storage_nodes: StorageNodesConfig,
+    #[command(flatten, next_help_heading = "Cluster")]
+    pub member_credentials: MemberCredentialsConfig,
     #[command(flatten, next_help_heading = "Cluster")]
     pub secret: SecretConfig,
     /// Zone of this node, as on the storage nodes. Searches, lookups of traces and exports prefer replicas in this

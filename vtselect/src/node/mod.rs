@@ -2,12 +2,14 @@
 //! gracefully. This module only wires components together.
 
 mod config;
+mod storage;
 
 pub use config::{SelectNodeConfig, command};
 
 use crate::erase::ErasureClient;
 use crate::router::{REQUIRED_PERMISSIONS, query_apis};
 use crate::ui::{UI_HOME_PATH, UiProcessInfo, UiStorageBackend};
+use axum::middleware::from_fn_with_state;
 use common_base::config::EffectiveFlags;
 use common_base::memory::ProcessRole;
 use common_base::telemetry::MetricsRegistry;
@@ -17,15 +19,17 @@ use common_server::http::bind;
 use common_server::process::{FrontendNode, SetupError};
 use common_server::running_queries::queries_openapi;
 use common_server::tenancy::TenantLimiter;
+use std::io;
 use std::sync::Arc;
+use storage::OptionalClusterSource;
 use vtselect_runner::query::DownsamplingClient;
 use vtselect_runner::query::cluster::ClusterSource;
 
 /// Runs until SIGTERM or SIGINT, then finishes the queries in flight. The node is healthy once it has received the
-/// cluster state.
+/// cluster state, or knows that it only federates.
 ///
 /// # Errors
-/// Fails if a socket cannot be bound, a file cannot be read, or no storage node is configured.
+/// Fails if a socket cannot be bound, a file cannot be read, or neither storage nodes nor members are configured.
 pub async fn run(
     mut config: SelectNodeConfig,
     flags: EffectiveFlags,
@@ -33,7 +37,9 @@ pub async fn run(
 ) -> Result<(), SetupError> {
     config.select.memory_budget = config.memory.budget(ProcessRole::Select);
     let http = bind(&config.http_listen_addr).await?;
-    let mut node = FrontendNode::start(config.storage_nodes, &config.secret, &config.http, flags, metrics)?;
+    let storage_nodes = storage::storage_nodes(&config)?;
+    let may_list_members = storage_nodes.is_some() && config.select.federation_config.is_none();
+    let mut node = FrontendNode::start(storage_nodes, &config.secret, &config.http, flags, metrics)?;
     node.service.change_limits(|limits| config.connection_age.apply(limits));
     let pool = match config.search_query_threads {
         0 => QueryThreadPool::on_all_cpus("vt-query")?,
@@ -41,7 +47,10 @@ pub async fn run(
     };
     let threshold = config.search_slow_node_threshold.as_duration();
     let source = ClusterSource::with_slow_node_threshold(node.view(), threshold);
-    let source = Arc::new(source.with_zone(&config.cluster_zone));
+    let source = Arc::new(OptionalClusterSource {
+        cluster: source.with_zone(&config.cluster_zone),
+        view: node.view(),
+    });
     let tenants = config.tenants.tenants()?;
     node.service.set_home(UI_HOME_PATH);
     node.service.set_tenants(tenants.clone());
@@ -56,6 +65,13 @@ pub async fn run(
             &node.service,
             UiStorageBackend::Cluster(node.view()),
         ))?;
+    let federation = apis.federation.clone();
+    federation.set_cluster(node.view());
+    apis.start_federation()?;
+    if config.member_credentials.is_set() {
+        let connected = federation.connect_addresses(&config.storage_nodes, &config.member_credentials);
+        connected.map_err(io::Error::from)?;
+    }
     apis.start_remote_write(Some(node.view()))?;
     apis.start_notifier(&config.http_listen_addr, &config.http)?;
     apis.serve_jaeger(&mut node.service, config.http.tls.server(None)?)
@@ -63,11 +79,18 @@ pub async fn run(
     let grpc_routes = apis.grpc.into_router(node.service.lifecycle()).await;
     node.service.add_openapi(crate::openapi());
     node.service.add_openapi(queries_openapi());
+    let http_routes = apis
+        .http
+        .route_layer(from_fn_with_state(node.view(), storage::require_storage));
     node.service.serve(
         http,
-        apis.http.merge(grpc_routes),
+        http_routes.merge(grpc_routes),
         RoutePermissions::new(REQUIRED_PERMISSIONS),
     )?;
-    node.run().await;
-    Ok(())
+    let lifecycle = node.service.lifecycle().clone();
+    let detection = storage::detect_members(&config.storage_nodes, node.view(), federation, lifecycle);
+    tokio::select! {
+        () = node.run() => Ok(()),
+        Err(error) = detection, if may_list_members => Err(error.into()),
+    }
 }

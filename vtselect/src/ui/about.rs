@@ -8,6 +8,7 @@ use super::links::LinkTemplate;
 use super::quota::UiTenantQuota;
 use super::request::{UiRequest, json_response};
 use super::views::NamedView;
+use crate::federation::FederationService;
 use axum::Extension;
 use axum::extract::State;
 use axum::response::Response;
@@ -48,6 +49,10 @@ struct UiAboutResponse<'a> {
     rejected_requests: Vec<RejectedRequestCount>,
     /// True if this process also receives spans
     accepts_spans: bool,
+    /// The federation members that a request can select; empty if there are no others
+    members: Vec<&'a str>,
+    /// True if there is an archive, and the user may copy traces to it
+    can_archive: bool,
     limits: UiQueryLimits,
     languages: [&'static str; 2],
     links: &'a [LinkTemplate],
@@ -94,6 +99,7 @@ pub(super) async fn about(
         Vec::new()
     };
     let links = api.links.load_full();
+    let federation = api.federation.as_deref();
     let about = UiAboutResponse {
         version: env!("CARGO_PKG_VERSION"),
         user: principal.as_ref().map(Principal::name),
@@ -114,6 +120,8 @@ pub(super) async fn about(
         quota,
         rejected_requests,
         accepts_spans,
+        members: federation.map(FederationService::member_names).unwrap_or_default(),
+        can_archive: federation.and_then(FederationService::archive).is_some() && is_permitted(Permission::Archive),
         limits: UiQueryLimits {
             traces: api.config.search_max_traces,
             query_seconds: api.config.max_query_duration().as_secs_f64(),

@@ -35,6 +35,7 @@ pub use links::UiConfig;
 pub use serve::UI_HOME_PATH;
 
 use crate::SelectConfig;
+use crate::federation::FederationService;
 use axum::Router;
 use axum::routing::{get, post};
 use common_base::reload::HotReloaded;
@@ -138,6 +139,7 @@ pub(crate) struct UiApi {
     config: SelectConfig,
     process: UiProcessInfo,
     links: HotReloaded<UiLinks>,
+    federation: Option<Arc<FederationService>>,
     /// The previous size sample, for computing the ingestion rate
     previous_sizes: Mutex<Option<StoreSizeSample>>,
 }
@@ -155,8 +157,16 @@ impl UiApi {
             config: config.clone(),
             process,
             links: config.ui.links()?,
+            federation: None,
             previous_sizes: Mutex::default(),
         })
+    }
+
+    pub(crate) fn with_federation(self, federation: Arc<FederationService>) -> Self {
+        Self {
+            federation: Some(federation),
+            ..self
+        }
     }
 
     /// Returns the routes for the UI's files and for the endpoints below [`API_PREFIX`].

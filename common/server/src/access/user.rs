@@ -178,6 +178,8 @@ impl AuthUser {
             Some(TenantPattern::Account(account)) if permission == Permission::Select && self.provider().is_some() => {
                 TenantId::new(*account, 0)
             }
+            // The probes of a federating node specify no tenant.
+            Some(TenantPattern::Account(account)) if permission == Permission::Federate => TenantId::new(*account, 0),
             _ => TenantId::default(),
         }
     }

@@ -4,9 +4,11 @@
 //! Field names are part of the released interface. Where a name is not the standard term, its comment gives that term.
 
 pub mod admin;
+pub mod archive;
 pub mod backups;
 pub mod cluster_status;
 pub mod erasure;
+pub mod federation;
 pub mod membership;
 pub mod queries;
 pub mod retention_rules;

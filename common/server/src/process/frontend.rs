@@ -15,22 +15,25 @@ pub struct FrontendNode {
 }
 
 impl FrontendNode {
-    /// Starts watching the cluster. Must be called within a Tokio runtime.
+    /// Starts watching the cluster. Without `storage`, the view is stopped, and the node is healthy at once. Must be
+    /// called within a Tokio runtime.
     ///
     /// # Errors
-    /// Fails if no storage node is configured, or if the secret or a TLS file cannot be read.
+    /// Fails if `storage` lists no node, or if the secret or a TLS file cannot be read.
     pub fn start(
-        storage: StorageNodesConfig,
+        storage: Option<StorageNodesConfig>,
         secret: &SecretConfig,
         http: &HttpConfig,
         flags: EffectiveFlags,
         metrics: MetricsRegistry,
     ) -> Result<Self, SetupError> {
+        let has_storage = storage.is_some();
+        let storage = storage.unwrap_or_default();
         let credentials = secret.credentials()?.with_tls(storage.tls.client()?);
         let tls = http.tls.server(None)?;
         let secrets = credentials.cluster_secrets();
         let mut service = ServerProcess::new(http, tls, secrets.clone(), ServerLifecycle::starting(), flags, metrics)?;
-        if storage.storage_node.is_empty() {
+        if has_storage && storage.storage_node.is_empty() {
             return Err(SetupError::NoStorageNode);
         }
         if !service.access().has_users() {
@@ -38,6 +41,9 @@ impl FrontendNode {
             service.set_admin_guard(AdminRequestGuard::start_stateless(optional, secrets)?);
         }
         let view = RemoteClusterView::start(storage.storage_node, credentials);
+        if !has_storage {
+            view.stop();
+        }
         Ok(Self { service, view })
     }
 
@@ -58,7 +64,10 @@ impl FrontendNode {
 }
 
 async fn serve_after_first_state(view: Arc<RemoteClusterView>, lifecycle: ServerLifecycle) {
-    if let Some(state) = view.wait_for_state().await {
+    if view.is_stopped() {
+        lifecycle.enter(ServerPhase::Serving);
+        tracing::info!("ready to serve");
+    } else if let Some(state) = view.wait_for_state().await {
         lifecycle.enter(ServerPhase::Serving);
         tracing::info!(cluster = %state.cluster, nodes = state.members.len(), "ready to serve");
     }

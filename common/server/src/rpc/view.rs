@@ -40,6 +40,7 @@ pub struct RemoteClusterView {
     shared: Arc<RemoteClusterViewInner>,
     watch_task: AbortHandle,
     cluster_check_task: AbortHandle,
+    is_stopped: AtomicBool,
 }
 
 struct RemoteClusterViewInner {
@@ -73,7 +74,19 @@ impl RemoteClusterView {
             shared,
             watch_task,
             cluster_check_task,
+            is_stopped: AtomicBool::new(false),
         })
+    }
+
+    /// Stops watching, as on a node that has no storage nodes.
+    pub fn stop(&self) {
+        self.is_stopped.store(true, Ordering::Relaxed);
+        self.watch_task.abort();
+        self.cluster_check_task.abort();
+    }
+
+    pub fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Ordering::Relaxed)
     }
 
     /// Subscribes to state changes, starting with the current state.
@@ -102,8 +115,7 @@ impl RemoteClusterView {
 
 impl Drop for RemoteClusterView {
     fn drop(&mut self) {
-        self.watch_task.abort();
-        self.cluster_check_task.abort();
+        self.stop();
     }
 }
 
