@@ -2,6 +2,7 @@
 //! requests.
 
 use super::alert_preview::AlertPreviewArguments;
+use super::archive::ArchiveArguments;
 use super::argument_error::ArgumentError;
 use super::backup::BackupAction;
 use super::bucket::BucketAction;
@@ -289,6 +290,8 @@ pub(crate) enum CliCommand {
     /// Erased data is dropped if it is sent again. Snapshots and backups are not changed.
     #[command(verbatim_doc_comment)]
     Erase(Box<EraseArguments>),
+    /// Keep a trace beyond retention, by copying it to the archive
+    Archive(ArchiveArguments),
     /// Export spans to Parquet or OTLP files, one file per day
     ///
     /// A span belongs to the UTC day on which it starts. Prints each file with its number of spans and its size in bytes.
@@ -465,6 +468,7 @@ impl CliCommand {
         match self {
             Self::Tenants { tenant, .. } => tenant.as_ref(),
             Self::Erase(arguments) => arguments.tenant.as_ref(),
+            Self::Archive(arguments) => arguments.tenant.as_ref(),
             Self::Export(arguments) => arguments.tenant.as_ref(),
             Self::Import(arguments) => arguments.tenant.as_ref(),
             Self::Usage(arguments) => arguments.tenant.as_ref(),

@@ -1,6 +1,7 @@
 //! Translates a command to the request that it needs: a read, or an admin request with its confirmation. Does no I/O.
 
 use super::alert_preview::AlertPreviewArguments;
+use super::archive::ArchiveArguments;
 use super::backup::BackupAction;
 use super::bucket::BucketAction;
 use super::commands::{CliCommand, QueryAction, SnapshotAction, TransferAction};
@@ -54,6 +55,8 @@ pub(crate) enum CliRequest {
     Mask(MaskAction),
     /// Several requests to a vtselect or a vtsingle.
     Erase(Box<EraseArguments>),
+    /// Sent to a vtselect or a vtsingle.
+    Archive(ArchiveArguments),
     /// Several requests to a vtselect or a vtsingle.
     Export(ExportArguments),
     /// Several requests to a vtinsert or a vtsingle.
@@ -93,6 +96,7 @@ impl CliRequest {
             | Self::Verify => Some(NodeApi::Storage),
             Self::Mask(MaskAction::Try { .. })
             | Self::Erase(_)
+            | Self::Archive(_)
             | Self::Export(_)
             | Self::Downsampling(_)
             | Self::Usage(_)
@@ -206,6 +210,7 @@ pub(crate) fn to_request(command: &CliCommand, tenant: Option<TenantId>, default
         CliCommand::Backup { action } => CliRequest::Backup(action.clone()),
         CliCommand::Snapshot { action } => snapshot(action, default_name),
         CliCommand::Erase(arguments) => CliRequest::Erase(arguments.clone()),
+        CliCommand::Archive(arguments) => CliRequest::Archive(arguments.clone()),
         CliCommand::Export(arguments) => CliRequest::Export(arguments.clone()),
         CliCommand::Import(arguments) => CliRequest::Import(arguments.clone()),
         CliCommand::Downsampling(arguments) => CliRequest::Downsampling(arguments.clone()),

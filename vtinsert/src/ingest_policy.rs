@@ -16,6 +16,8 @@ pub struct IngestPolicy {
     pub(crate) start_range: TimeRange,
     /// The earliest start time that the retention allows, whether or not its partition is writable.
     pub(crate) retention_start: UnixNanos,
+    /// The tenant's retention in whole days; `None` while it is unknown.
+    pub(crate) retention_days: Option<u32>,
     /// The tenant's own retention and quota state, if it has any.
     tenant_retention: Option<TenantRetention>,
     /// True if the retention would allow earlier spans, but their partitions are read-only.
@@ -33,8 +35,10 @@ impl IngestPolicy {
         first_day: Date,
         tenant_retention: Option<&TenantRetention>,
     ) -> Self {
+        let mut retention_days = u32::try_from(window.past.as_secs() / 86_400).ok();
         let mut start_range = window.around(now);
         if let Some(days) = tenant_retention.and_then(|tenant_retention| tenant_retention.policy.retention_days) {
+            retention_days = Some(days);
             start_range.start = now.earliest.day().saturating_sub(days).start();
         }
         // Age is not the only limit: partitions deleted because of disk pressure or a quota are gone too, and spans
@@ -46,6 +50,7 @@ impl IngestPolicy {
         Self {
             start_range,
             retention_start: start_range.start,
+            retention_days,
             tenant_retention: tenant_retention.cloned(),
             is_limited_by_read_only: false,
             bucket_only_before: Date::MIN,

@@ -3,6 +3,7 @@
 
 mod access;
 mod admin_requests;
+mod archive;
 mod audit;
 mod backup;
 mod backup_location;

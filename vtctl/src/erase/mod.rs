@@ -12,7 +12,7 @@ use super::tenant::TenantRef;
 use arguments::{EraseAction, EraseSelection};
 use common_model::erasure::{ErasureList, InvalidErasureList};
 use common_server::api::erasure::{
-    ErasureEstimate, ErasureProgressState, ErasureRequestsResponse, ErasureStatusResponse,
+    ErasureEstimate, ErasureProgressState, ErasureRequestsResponse, ErasureStatusResponse, UncoveredCopies,
 };
 use hyper::Method;
 use responses::{format_node, format_summary, needs_takeover, write_estimate, write_status};
@@ -196,6 +196,8 @@ impl<W: Write> EraseCommand<'_, W> {
     async fn wait_for_completion(&mut self, mut response: String) -> Result<(), EraseCommandError> {
         let mut record: ErasureStatusResponse = serde_json::from_str(&response)?;
         let number = record.number;
+        // Only the response to the submission has this.
+        let uncovered = std::mem::take(&mut record.uncovered);
         print_status(&format!(
             "Erasure request {number} was accepted. It continues if you stop vtctl: check it with `vtctl erase show {number}`."
         ));
@@ -218,6 +220,10 @@ impl<W: Write> EraseCommand<'_, W> {
                 Err(error) if last_response_at.elapsed() >= MAX_POLL_OUTAGE => return Err(error),
                 Err(_) => {}
             }
+        }
+        if uncovered != UncoveredCopies::default() {
+            record.uncovered = uncovered;
+            response = serde_json::to_string(&record)?;
         }
         self.print(&response, write_status)?;
         match record.nodes.iter().find(|node| node.error.is_some()) {

@@ -2,7 +2,7 @@
 
 use common_server::api::erasure::{
     AffectedSnapshot, BackupExposure, ErasureCounts, ErasureEstimate, ErasureProgressState, ErasureStatusResponse,
-    NodeErasureStatus,
+    NodeErasureStatus, UncoveredCopies,
 };
 use std::io::{self, Write};
 
@@ -60,11 +60,43 @@ fn write_backups(out: &mut impl Write, exposure: &BackupExposure, count: u64) ->
     Ok(())
 }
 
+fn write_uncovered(out: &mut impl Write, uncovered: &UncoveredCopies, counts: &ErasureCounts) -> io::Result<()> {
+    if let Some(archive) = &uncovered.archive {
+        let noun = if counts.what == "traces" {
+            "matching trace"
+        } else {
+            "matching span"
+        };
+        let error = archive.error.as_deref().unwrap_or_default();
+        match archive.count {
+            Some(0) => writeln!(out, "The archive has no matches.")?,
+            Some(count) => writeln!(out, "The archive has {}.", pluralize(count, noun))?,
+            None => writeln!(out, "Warning: the archive was not checked: {error}.")?,
+        }
+        if let Some(command) = &archive.command {
+            writeln!(
+                out,
+                "This erasure does not change the archive. Run with the archive's credentials:"
+            )?;
+            writeln!(out, "  {command}")?;
+        }
+    }
+    if !uncovered.uncovered_members.is_empty() {
+        let members = uncovered.uncovered_members.join(", ");
+        writeln!(
+            out,
+            "This erasure does not cover these federation members: {members}. Repeat it in each of them."
+        )?;
+    }
+    Ok(())
+}
+
 pub(super) fn write_estimate(out: &mut impl Write, estimate: &ErasureEstimate) -> io::Result<()> {
     if estimate.counts.count == 0 {
         writeln!(out, "No stored data matches.")?;
         write_snapshots(out, &estimate.snapshots)?;
-        return write_backups(out, &estimate.exposure, 0);
+        write_backups(out, &estimate.exposure, 0)?;
+        return write_uncovered(out, &estimate.uncovered, &estimate.counts);
     }
     writeln!(out, "Found {}. Example traces:", format_counts(&estimate.counts))?;
     estimate.examples.iter().try_for_each(|id| writeln!(out, "  {id}"))?;
@@ -83,7 +115,8 @@ pub(super) fn write_estimate(out: &mut impl Write, estimate: &ErasureEstimate) -
         )?;
     }
     write_snapshots(out, &estimate.snapshots)?;
-    write_backups(out, &estimate.exposure, estimate.counts.count)
+    write_backups(out, &estimate.exposure, estimate.counts.count)?;
+    write_uncovered(out, &estimate.uncovered, &estimate.counts)
 }
 
 /// True if all responding nodes have erased what they can, and the rest requires `vtctl bucket take-over`.
@@ -132,7 +165,8 @@ pub(super) fn write_status(out: &mut impl Write, record: &ErasureStatusResponse)
         writeln!(out, "  {}", format_node(node))?;
     }
     write_snapshots(out, &record.snapshots)?;
-    write_backups(out, &record.exposure, record.counts.count)
+    write_backups(out, &record.exposure, record.counts.count)?;
+    write_uncovered(out, &record.uncovered, &record.counts)
 }
 
 pub(super) fn format_node(node: &NodeErasureStatus) -> String {

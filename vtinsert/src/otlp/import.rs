@@ -39,6 +39,9 @@ pub fn openapi() -> utoipa::openapi::OpenApi {
 struct ImportLimits {
     /// Spans that start before this time, in Unix nanoseconds, are older than the retention allows.
     retention_start: u64,
+    /// The tenant's retention in whole days, or `null` while the node does not know it.
+    #[schema(required)]
+    retention_days: Option<u32>,
     /// Spans that start before this time are rejected. It is after `retention_start` if partitions are read-only.
     writable_start: u64,
     /// Accepted spans that start before this time belong to reopened partitions in the bucket. Queries see them after
@@ -88,6 +91,7 @@ async fn get_limits(State(endpoint): State<Arc<ImportEndpoint>>, request: Reques
     match tenant.and_then(|tenant| endpoint.receiver.ingest_policy(tenant)) {
         Ok(policy) => Json(ImportLimits {
             retention_start: policy.retention_start.0,
+            retention_days: policy.retention_days,
             writable_start: policy.start_range.start.0,
             cold_end: policy.bucket_only_before.start().0,
             keeps_weights: may_import_weights(request.extensions()),

@@ -6,6 +6,7 @@ use super::request::{
 use super::response::{backup_exposure, estimate, request_status, status_without_backups};
 use super::selection::{ErasureSelection, SelectionMode, SerializedErasureList};
 use super::stores::{StoreErasureView, unavailable};
+use super::uncovered::ErasureInput;
 use super::{EraseApi, ErasureApiError};
 use axum::Json;
 use axum::extract::{Path, Request, State};
@@ -54,11 +55,12 @@ pub(super) async fn count(
     request: Request,
 ) -> Result<Json<ErasureEstimate>, ErasureApiError> {
     AuditContext::from_extensions(request.extensions()).mark_read_only();
-    let (caller, params, _) = request::read_form(request, &[]).await?;
+    let (caller, params, form) = request::read_form(request, &[]).await?;
     let stores = api.client.fetch_reports().await?;
     let exposure = backup_exposure(None, &stores).await;
     let (selection, list) = api.build_list(&caller, &params).await?;
-    Ok(Json(estimate(&selection, list, &stores, exposure)))
+    let uncovered = api.find_uncovered(&caller, ErasureInput::Filter(&params, &form)).await;
+    Ok(Json(estimate(&selection, list, &stores, exposure, uncovered)))
 }
 
 /// Returns the spans that an erasure request would delete or modify.
@@ -146,13 +148,8 @@ pub(super) async fn submit(
             "the count is the same, but the filter now matches different traces or spans. Count again".to_owned(),
         );
     }
-    api.submit_request(
-        &caller,
-        &selection,
-        list,
-        (erase_params.reason, erase_params.filter_sha256),
-    )
-    .await
+    api.submit_request(&caller, &selection, list, ErasureInput::Filter(&erase_params, &params))
+        .await
 }
 
 /// Resubmits an exported erasure list.
@@ -200,12 +197,12 @@ pub(super) async fn resubmit(
     }
     request::validate_target(candidates.target())?;
     let full_list = candidates.clone();
-    let selected = api.select(&caller, candidates, SelectionMode::CountOnly, move |_| {
+    let selected = api.select(&caller, candidates.clone(), SelectionMode::CountOnly, move |_| {
         Ok(SerializedErasureList::from_list(&full_list))
     });
     let (selection, list) = selected.await?;
-    let reason_and_hash = ("an exported list, ordered again".to_owned(), list.sha256.clone());
-    api.submit_request(&caller, &selection, list, reason_and_hash).await
+    api.submit_request(&caller, &selection, list, ErasureInput::ExportedList(candidates))
+        .await
 }
 
 impl EraseApi {
@@ -225,7 +222,7 @@ impl EraseApi {
         caller: &ErasureCaller,
         selection: &ErasureSelection,
         list: SerializedErasureList,
-        (reason, filter_sha256): (String, String),
+        input: ErasureInput<'_>,
     ) -> Result<Json<ErasureStatusResponse>, ErasureApiError> {
         let stores = self.client.fetch_reports().await?;
         let active = stores.erasures().iter().filter(|erasure| erasure.is_active());
@@ -238,6 +235,10 @@ impl EraseApi {
             );
             return Err(ErasureApiError::new(StatusCode::UNPROCESSABLE_ENTITY, message));
         }
+        let (reason, filter_sha256) = match &input {
+            ErasureInput::Filter(params, _) => (params.reason.clone(), params.filter_sha256.clone()),
+            ErasureInput::ExportedList(_) => ("an exported list, ordered again".to_owned(), list.sha256.clone()),
+        };
         let now = UnixNanos::now();
         let request = ErasureRequest {
             id: ErasureId(RandomState::new().hash_one(now.0)),
@@ -264,7 +265,9 @@ impl EraseApi {
             unavailable("the erasure request was submitted, but no storage node has reported its id yet")
         })?;
         log_erasure(submitted, caller, "erasure request submitted");
-        Ok(Json(request_status(submitted, &stores).await))
+        let mut status = request_status(submitted, &stores).await;
+        status.uncovered = self.find_uncovered(caller, input).await;
+        Ok(Json(status))
     }
 }
 

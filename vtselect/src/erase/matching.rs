@@ -33,7 +33,10 @@ impl EraseApi {
             kind: ResultKind::Numbers,
             allow_partial: Some(false),
         };
-        let mut session = self.runner.begin(caller.tenant, None, request).await?;
+        let mut session = match &caller.archive {
+            Some(archive) => self.runner.begin_on(archive.clone(), caller.tenant, request).await?,
+            None => self.runner.begin(caller.tenant, None, request).await?,
+        };
         session.search_for_erasure();
         Ok(session)
     }

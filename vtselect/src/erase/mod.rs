@@ -11,11 +11,13 @@ mod request;
 mod response;
 mod selection;
 mod stores;
+mod uncovered;
 
 pub use stores::ErasureClient;
 
 use crate::SelectConfig;
 use crate::api_error::{PlainTextFormat, QueryApiError};
+use crate::archive::Archiver;
 use axum::Router;
 use axum::routing::{get, post};
 use std::sync::Arc;
@@ -51,15 +53,22 @@ pub(crate) struct ErasureOpenApi;
 pub(crate) struct EraseApi {
     runner: Arc<QueryRunner>,
     client: ErasureClient,
+    archiver: Arc<Archiver>,
     /// Maximum number of entries in all active erasure lists combined.
     max_entries: usize,
 }
 
 impl EraseApi {
-    pub(crate) fn new(config: &SelectConfig, runner: Arc<QueryRunner>, client: ErasureClient) -> Self {
+    pub(crate) fn new(
+        config: &SelectConfig,
+        runner: Arc<QueryRunner>,
+        client: ErasureClient,
+        archiver: Arc<Archiver>,
+    ) -> Self {
         Self {
             runner,
             client,
+            archiver,
             max_entries: config.erase_max_entries as usize,
         }
     }

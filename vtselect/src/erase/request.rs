@@ -2,6 +2,7 @@
 //! would erase more than intended.
 
 use super::ErasureApiError;
+use crate::archive::Archive;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::request::Parts;
@@ -14,6 +15,7 @@ use common_plan::query::scalar::TimeArgument;
 use common_server::audit::AuditContext;
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::tenant_from_headers;
+use std::sync::Arc;
 use utoipa::ToSchema;
 use vtselect_runner::http::{UrlParams, read_body};
 use vtselect_runner::query::ParamError;
@@ -96,11 +98,13 @@ impl WithdrawalForm {
 }
 
 /// The tenant, identity and audit context of the client.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct ErasureCaller {
     pub(super) tenant: TenantId,
     pub(super) identity: QueryCaller,
     pub(super) audit: AuditContext,
+    /// If set, queries read this archive instead of the live storage.
+    pub(super) archive: Option<Arc<Archive>>,
 }
 
 /// Selects the spans to erase.
@@ -132,6 +136,7 @@ impl ErasureCaller {
                 .map_err(|error| ErasureApiError::bad_request(error.to_string()))?,
             identity: QueryCaller::from_extensions(&parts.extensions),
             audit: AuditContext::from_extensions(&parts.extensions),
+            archive: None,
         })
     }
 }

@@ -9,7 +9,7 @@ use common_model::time::UnixNanos;
 use common_plan::query::scalar::format_rfc3339;
 use common_server::api::erasure::{
     AffectedBackup, AffectedSnapshot, BackupExposure, ErasureCounts, ErasureEstimate, ErasureProgressState,
-    ErasureStatusResponse, NodeErasureStatus,
+    ErasureStatusResponse, NodeErasureStatus, UncoveredCopies,
 };
 use std::collections::BTreeSet;
 
@@ -88,6 +88,7 @@ pub(super) fn estimate(
     list: SerializedErasureList,
     stores: &ClusterErasureView,
     exposure: BackupExposure,
+    uncovered: UncoveredCopies,
 ) -> ErasureEstimate {
     let counts = [list.entries as u64, selection.traces, selection.spans];
     let traces = selection.list.traces();
@@ -100,6 +101,7 @@ pub(super) fn estimate(
         snapshots: snapshots_until(stores, |_| u64::MAX),
         bucket: affected_bucket_url(stores, &selection.days),
         exposure,
+        uncovered,
     }
 }
 
@@ -146,6 +148,7 @@ pub(super) fn status_without_backups(erasure: &ErasureRecord, stores: &ClusterEr
         nodes,
         snapshots: snapshots_until(stores, clean_at),
         exposure: BackupExposure::default(),
+        uncovered: UncoveredCopies::default(),
     }
 }
 

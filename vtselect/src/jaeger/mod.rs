@@ -19,6 +19,7 @@ mod tags;
 mod v3;
 
 use crate::SelectConfig;
+use crate::archive::Archiver;
 use axum::Router;
 use axum::routing::{get, post};
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use vtselect_runner::query::QueryRunner;
 /// State shared by all Jaeger API handlers.
 pub struct JaegerApi {
     runner: Arc<QueryRunner>,
+    archiver: Arc<Archiver>,
     max_traces: usize,
     max_clock_skew: Duration,
 }
@@ -35,10 +37,15 @@ pub struct JaegerApi {
 impl JaegerApi {
     pub fn new(config: &SelectConfig, runner: Arc<QueryRunner>) -> Self {
         Self {
+            archiver: Arc::new(Archiver::new(runner.clone())),
             runner,
             max_traces: config.search_max_traces,
             max_clock_skew: config.jaeger_max_clock_skew_adjust.into(),
         }
+    }
+
+    pub(crate) fn with_archiver(self, archiver: Arc<Archiver>) -> Self {
+        Self { archiver, ..self }
     }
 
     /// Returns the routes, relative to a base path.

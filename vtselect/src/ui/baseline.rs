@@ -16,6 +16,7 @@ use vtselect_findings::trace::{AnalyzedTrace, QueueCounterpart, QueueWait, Trace
 pub(super) async fn trace_anomalies(State(api): State<Arc<UiApi>>, request: UiRequest) -> Result<Response, UiApiError> {
     let ids: Vec<TraceId> = request.ids("trace_id", 1)?;
     let session = request.begin_session(&api).await?;
+    session.open_traces(&ids);
     let reader = request.reader(&session);
     let trace = reader.detailed_trace(ids.first().copied().unwrap_or_default()).await?;
     if trace.is_none() {
@@ -52,6 +53,7 @@ pub(super) async fn duration_rank(State(api): State<Arc<UiApi>>, request: UiRequ
         let traces: Vec<TraceId> = request.ids("trace_id", 1)?;
         let span_ids: Vec<SpanId> = request.ids("span_id", 1)?;
         let trace = traces.first().copied().unwrap_or_default();
+        session.open_traces(&traces);
         let spans = reader.spans_by_id(trace, &span_ids).await?;
         let span = spans
             .iter()

@@ -40,9 +40,9 @@ pub(super) async fn conversation(State(api): State<Arc<UiApi>>, request: UiReque
     let transcript = match id {
         Some(id) => reader.conversation(id, UnixNanos(until)).await?,
         None => {
-            reader
-                .transcript(&request.ids::<TraceId>("trace_id", 1)?, detail)
-                .await?
+            let ids: Vec<TraceId> = request.ids("trace_id", 1)?;
+            session.open_traces(&ids);
+            reader.transcript(&ids, detail).await?
         }
     };
     render_json(&session, move |out| out.json(&transcript)).await
@@ -54,6 +54,7 @@ pub(super) async fn message(State(api): State<Arc<UiApi>>, request: UiRequest) -
     let span = request.ids::<SpanId>("span_id", 1)?.pop().unwrap_or_default();
     let hash = request.ids::<String>("hash", 1)?.pop().unwrap_or_default();
     let session = request.begin_session(&api).await?;
+    session.open_traces(&[trace]);
     let text = request.reader(&session).full_text(trace, span, &hash).await?;
     session.mark_completed();
     if text.is_none() {

@@ -56,6 +56,7 @@ pub(super) async fn outline(State(api): State<Arc<UiApi>>, request: UiRequest) -
         .flat_map(attribute_columns);
     let attributes = attributes.collect();
     let session = request.begin_session(&api).await?;
+    session.open_traces(&ids);
     let reader = request.reader(&session);
     let mut outlines = reader.outlines(&ids, attributes).await?;
     if with_analysis {

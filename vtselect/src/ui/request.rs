@@ -108,6 +108,7 @@ impl UiRequest {
             }),
         };
         let session = self.begin_session(api).await?;
+        session.open_traces(traces);
         let QueryResult::Rows { parts, .. } = session.execute(plan).await? else {
             return Err(UiApiError::unexpected());
         };

@@ -168,6 +168,7 @@ async fn respond_with_traces(
     single_id: Option<TraceId>,
 ) -> Result<Response, ZipkinApiError> {
     let session = call.begin_session(api).await?;
+    session.open_traces_of(&plan);
     let QueryResult::Traces { mut found, .. } = session.execute_and_explain(plan).await? else {
         return Err(ZipkinApiError::unexpected());
     };

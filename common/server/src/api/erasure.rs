@@ -57,6 +57,32 @@ pub struct BackupExposure {
     pub backup_warnings: Vec<String>,
 }
 
+/// The other deployments that may store the data. Only a dry run and the response to a submission report them.
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct UncoveredCopies {
+    /// Omitted if no archive is configured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub archive: Option<ArchiveMatches>,
+    /// The other members of the federation. The erasure must be repeated in each of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub uncovered_members: Vec<String>,
+}
+
+/// The matches in the archive, which an erasure does not modify.
+#[derive(Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct ArchiveMatches {
+    /// Number of traces for the target `traces`, otherwise of spans. `null` if the archive could not be queried.
+    #[schema(required)]
+    pub count: Option<u64>,
+    /// The reason why `count` is `null`.
+    #[schema(required)]
+    pub error: Option<String>,
+    /// The shell command that repeats the erasure in the archive. It contains the filter. `null` if `count` is 0.
+    #[schema(required)]
+    pub command: Option<String>,
+}
+
 /// The result of a dry run: the effect that an erasure request would have.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct ErasureEstimate {
@@ -77,6 +103,8 @@ pub struct ErasureEstimate {
     pub bucket: Option<String>,
     #[serde(flatten)]
     pub exposure: BackupExposure,
+    #[serde(flatten)]
+    pub uncovered: UncoveredCopies,
 }
 
 /// The audit record of an erasure request, with the progress of each node.
@@ -108,6 +136,8 @@ pub struct ErasureStatusResponse {
     pub snapshots: Vec<AffectedSnapshot>,
     #[serde(flatten)]
     pub exposure: BackupExposure,
+    #[serde(flatten)]
+    pub uncovered: UncoveredCopies,
 }
 
 /// The progress of an erasure request, overall or on one node.

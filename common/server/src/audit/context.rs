@@ -91,6 +91,19 @@ impl AuditContext {
         self.update(|fields| fields.action = Some(AuditAction::Export));
     }
 
+    /// Records that a trace is copied to the archive.
+    pub fn record_archiving(&self) {
+        self.record_maintenance("archive".to_owned());
+    }
+
+    /// Records that the action has failed, which the HTTP status of a gRPC response does not show.
+    pub fn record_failure(&self, reason: &str) {
+        self.update(|fields| {
+            fields.outcome = Some(AuditOutcome::Failure);
+            fields.reason = Some(truncate_field(reason));
+        });
+    }
+
     /// Records why the request was rejected. Without this call, 401 and 403 responses are logged with the message sent
     /// to the client.
     pub fn record_rejection(&self, reason: &str) {

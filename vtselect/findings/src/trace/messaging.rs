@@ -78,7 +78,10 @@ impl TraceReader<'_> {
     async fn incoming_waits(self, outline: &TraceOutline) -> Result<Vec<QueueWait>, QueryError> {
         let filter = id_filter(SpanField::TraceId, [outline.id]).and(message_link_filter());
         let limit = Some((MAX_CONSUMERS, RowOrder::Newest));
-        let consumers = self.spans(TimeRange::ALL, filter, limit).await?;
+        let mut consumers = self.spans(TimeRange::ALL, filter, limit).await?;
+        // An archive or a mirror returns the same spans again.
+        let mut seen = HashSet::new();
+        consumers.retain(|span| seen.insert((span.span_id, span.kind, span.start)));
         let messages = self.consumed_messages(&consumers).await?;
         let indexes = span_indexes(outline, consumers.iter().map(|span| span.span_id));
         let wait = |(consumer, message): (&Span, Option<ConsumedMessage>)| {

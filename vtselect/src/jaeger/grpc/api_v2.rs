@@ -9,6 +9,7 @@ use super::message::api_v2::{
 use super::message::storage::Dependency;
 use super::model;
 use super::shared::{self, GrpcResponseStream, JaegerGrpcSearch, SharedJaegerApi, search_shape};
+use crate::archive::ArchiveCaller;
 use crate::jaeger::envelope::JaegerApiError;
 use crate::jaeger::handlers::JaegerApiCall;
 use async_trait::async_trait;
@@ -47,9 +48,14 @@ impl QueryService for JaegerV2Service {
         }
     }
 
-    /// Not supported, as in the HTTP API: all traces are kept for the retention period.
-    async fn archive_trace(&self, _: Request<GetTraceRequest>) -> Result<Response<ArchiveTraceResponse>, Status> {
-        Err(Status::unimplemented("archive storage is not configured"))
+    async fn archive_trace(&self, request: Request<GetTraceRequest>) -> Result<Response<ArchiveTraceResponse>, Status> {
+        if self.0.archiver.archive().is_none() {
+            return Err(Status::unimplemented("archive storage is not configured"));
+        }
+        let id = shared::trace_id_from_bytes(&request.get_ref().trace_id)?;
+        let caller = ArchiveCaller::from_grpc(&request)?;
+        self.0.archiver.add(&caller, id).await?;
+        Ok(Response::new(ArchiveTraceResponse::default()))
     }
 
     async fn find_traces(

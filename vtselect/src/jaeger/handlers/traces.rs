@@ -91,6 +91,7 @@ pub(crate) async fn fetch_traces(
     let session = api.runner.begin(call.tenant()?, None, call.query_request()?).await?;
     // Clients request raw traces to copy them, and do not look for warnings.
     let session = if options.raw { session } else { session.truncating() };
+    session.open_traces_of(&plan);
     let QueryResult::Traces { found, .. } = session.execute_and_explain(plan).await? else {
         return Err(JaegerApiError::unexpected());
     };

@@ -83,6 +83,7 @@ pub(super) fn trace_not_found(call: &McpToolCall, id: TraceId) -> ToolError {
 
 fn run(call: &McpToolCall) -> ToolResult {
     let id = trace_id_argument(call)?;
+    call.session.open_traces(&[id]);
     let since = call.arguments.time("usual_before", call.now)?;
     let trace = call.block_on(call.trace_reader().detailed_trace(id))?;
     let trace = trace.ok_or_else(|| trace_not_found(call, id))?;

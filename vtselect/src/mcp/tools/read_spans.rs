@@ -44,6 +44,7 @@ pub(super) fn arguments(trace: TraceId, spans: &[SpanId]) -> Value {
 
 fn run(call: &McpToolCall) -> ToolResult {
     let trace = trace_id_argument(call)?;
+    call.session.open_traces(&[trace]);
     let ids = call.arguments.ids::<SpanId>("span_ids")?;
     let attribute = call.arguments.string("attribute").map(str::trim);
     if attribute.is_none() && call.arguments.has("offset") {

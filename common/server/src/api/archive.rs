@@ -1,0 +1,16 @@
+//! Responses of the archive API under `/select/archive`.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The copy of a trace in the archive.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct ArchivedTrace {
+    pub trace_id: String,
+    /// Number of spans in the archive.
+    pub spans: u64,
+    /// The first UTC day on which the archive's current retention no longer covers the whole trace, such as
+    /// `2028-12-20`. `null` if the archive did not report its retention.
+    #[schema(required)]
+    pub expires_on: Option<String>,
+}

@@ -1,0 +1,193 @@
+//! Copies a trace to the archive, and verifies that the archive has all its spans.
+//!
+//! Only the spans of this deployment are copied: an erasure in another member would not report a copy in this archive.
+//! No session is held while another one waits for admission, which could deadlock.
+
+use super::{Archive, ArchiveApiError, ArchiveCaller};
+use axum::http::StatusCode;
+use common_model::ids::{TenantId, TraceId};
+use common_model::span::Span;
+use common_plan::contract::QueryError;
+use common_plan::query::{QueryPlan, QueryResult};
+use common_server::api::archive::ArchivedTrace;
+use common_server::running_queries::MemberSelection;
+use futures::future::try_join_all;
+use std::collections::HashSet;
+use std::sync::{Arc, OnceLock};
+use vtselect_runner::query::QueryRunner;
+
+/// The archive operations of all APIs.
+pub(crate) struct Archiver {
+    runner: Arc<QueryRunner>,
+    archive: OnceLock<Arc<Archive>>,
+}
+
+impl Archiver {
+    pub(crate) fn new(runner: Arc<QueryRunner>) -> Self {
+        Self {
+            runner,
+            archive: OnceLock::new(),
+        }
+    }
+
+    /// Only the first call has an effect.
+    pub(crate) fn set_archive(&self, archive: Arc<Archive>) {
+        self.archive.get_or_init(|| archive);
+    }
+
+    pub(crate) fn archive(&self) -> Option<&Arc<Archive>> {
+        self.archive.get()
+    }
+
+    /// Copies a trace, if the caller may do so, and records the outcome in the audit log.
+    pub(crate) async fn add(&self, caller: &ArchiveCaller, id: TraceId) -> Result<ArchivedTrace, ArchiveApiError> {
+        let operation = self.operation(caller, id)?;
+        caller.audit.add_detail("tenant", caller.tenant.to_string());
+        caller.audit.add_detail("trace_id", id.to_string());
+        caller.authorize_copy()?;
+        caller.audit.record_archiving();
+        let outcome = operation.add().await;
+        match &outcome {
+            Ok(archived) => caller.audit.add_detail("spans", archived.spans),
+            Err(error) => caller.audit.record_failure(&error.message),
+        }
+        outcome
+    }
+
+    pub(super) async fn show(&self, caller: &ArchiveCaller, id: TraceId) -> Result<ArchivedTrace, ArchiveApiError> {
+        let operation = self.operation(caller, id)?;
+        let (spans, archived) = operation.synchronize(&[]).await?;
+        let archived = archived.ok_or_else(|| ArchiveApiError::not_found("the trace is not archived"))?;
+        operation.check_other_members(&spans).await?;
+        Ok(archived)
+    }
+
+    fn operation<'a>(
+        &'a self,
+        caller: &'a ArchiveCaller,
+        id: TraceId,
+    ) -> Result<ArchiveOperation<'a>, ArchiveApiError> {
+        let Some(archive) = self.archive() else {
+            return Err(ArchiveApiError::not_found(
+                "no archive is configured: add [archive] to the file of --federation.config",
+            ));
+        };
+        let Some(tenant) = self.runner.federation().local_tenant(caller.tenant) else {
+            return Err(ArchiveApiError::not_found(
+                "this deployment does not store the tenant: use the archive of the member that does",
+            ));
+        };
+        Ok(ArchiveOperation {
+            runner: &self.runner,
+            archive,
+            caller,
+            tenant,
+            id,
+        })
+    }
+}
+
+/// One request for one trace.
+struct ArchiveOperation<'a> {
+    runner: &'a QueryRunner,
+    archive: &'a Arc<Archive>,
+    caller: &'a ArchiveCaller,
+    /// As the local storage and the archive know it.
+    tenant: TenantId,
+    id: TraceId,
+}
+
+impl ArchiveOperation<'_> {
+    async fn add(&self) -> Result<ArchivedTrace, ArchiveApiError> {
+        let live = self.read(self.tenant, MemberSelection::Local).await?;
+        let (spans, archived) = self.synchronize(&live).await?;
+        self.check_other_members(&spans).await?;
+        archived.ok_or_else(|| ArchiveApiError::not_found("trace not found"))
+    }
+
+    async fn read(&self, tenant: TenantId, members: MemberSelection) -> Result<Vec<Span>, QueryError> {
+        let plan = QueryPlan::traces_by_id(tenant, vec![self.id]);
+        let output = self.runner.run(plan, self.caller.query_request(members)).await?;
+        into_spans(output.result)
+    }
+
+    /// Adds `live` to the archive. Returns all archived spans of the trace, and their summary if there are any.
+    async fn synchronize(&self, live: &[Span]) -> Result<(Vec<Span>, Option<ArchivedTrace>), ArchiveApiError> {
+        let request = self.caller.query_request(MemberSelection::Local);
+        let session = self.runner.begin_on(self.archive.clone(), self.tenant, request).await?;
+        let plan = QueryPlan::traces_by_id(self.tenant, vec![self.id]);
+        // Reading first ensures that nothing is written to an archive that is this deployment itself.
+        let mut spans = into_spans(session.execute(plan.clone()).await?)?;
+        if !live.is_empty() {
+            let rejection = self.archive.import.write(&session, self.tenant, live.to_vec()).await?;
+            spans = into_spans(session.execute(plan).await?)?;
+            verify_copy(live, &spans, rejection.as_deref())?;
+        }
+        let mut summary = None;
+        if let Some(start) = spans.iter().map(|span| span.start).min() {
+            // The copy exists even if the limits are unknown, as when the tenant has reached its quota.
+            let limits = self.archive.import.limits(&session, self.tenant).await.ok();
+            let retention_days = limits.and_then(|limits| limits.retention_days);
+            let last_day = retention_days.map(|days| start.day().saturating_add(days));
+            summary = Some(ArchivedTrace {
+                trace_id: self.id.to_string(),
+                spans: spans.len() as u64,
+                expires_on: last_day.map(|day| day.saturating_add(1).to_string()),
+            });
+        }
+        session.mark_completed();
+        Ok((spans, summary))
+    }
+
+    /// Fails if the trace, as users of this deployment see it, has spans that only other members store.
+    async fn check_other_members(&self, archived: &[Span]) -> Result<(), ArchiveApiError> {
+        let members = self.runner.federation().remote_member_names();
+        let mut reads = Vec::new();
+        for member in &members {
+            reads.push(self.read(self.caller.tenant, MemberSelection::Named(vec![member.clone()])));
+        }
+        let fragments = try_join_all(reads).await?;
+        let mut gaps = Vec::new();
+        for (member, spans) in members.iter().zip(&fragments) {
+            let missing = count_missing(spans, archived);
+            if missing > 0 {
+                gaps.push(format!("{missing} in member {member}"));
+            }
+        }
+        if gaps.is_empty() {
+            return Ok(());
+        }
+        let message = format!(
+            "this deployment archives only its own spans of the trace ({}), and not the {}: archive the trace there too",
+            archived.len(),
+            gaps.join(" and the ")
+        );
+        Err(ArchiveApiError::new(StatusCode::CONFLICT, message))
+    }
+}
+
+/// A successful write proves nothing, because a tombstone drops spans silently.
+fn verify_copy(live: &[Span], archived: &[Span], rejection: Option<&str>) -> Result<(), ArchiveApiError> {
+    let missing = count_missing(live, archived);
+    if missing == 0 {
+        return Ok(());
+    }
+    let reason = rejection.unwrap_or("check the archive's erasure requests and masking rules");
+    let message = format!("the archive did not store {missing} of {} spans: {reason}", live.len());
+    Err(ArchiveApiError::new(StatusCode::CONFLICT, message))
+}
+
+fn count_missing(expected: &[Span], archived: &[Span]) -> usize {
+    let archived: HashSet<_> = archived.iter().map(Span::identity).collect();
+    expected
+        .iter()
+        .filter(|span| !archived.contains(&span.identity()))
+        .count()
+}
+
+fn into_spans(result: QueryResult) -> Result<Vec<Span>, QueryError> {
+    match result {
+        QueryResult::Traces { found, .. } => Ok(found.into_iter().flat_map(|found| found.trace.spans).collect()),
+        _ => Err(QueryError::unexpected()),
+    }
+}

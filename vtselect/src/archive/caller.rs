@@ -1,0 +1,72 @@
+//! Access control for the archive. Its routes require only `select`, because reading and copying share their paths.
+
+use super::ArchiveApiError;
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::request::Parts;
+use axum::http::{Extensions, HeaderMap, StatusCode, Uri};
+use common_model::ids::TenantId;
+use common_server::access::{Permission, Principal, is_cross_site};
+use common_server::audit::AuditContext;
+use common_server::running_queries::{MemberSelection, QueryCaller};
+use common_server::tenancy::tenant_from_headers;
+use vtselect_runner::query::{QueryRequest, ResultKind};
+
+/// The client of a request to the archive API.
+pub(crate) struct ArchiveCaller {
+    pub(super) tenant: TenantId,
+    pub(super) audit: AuditContext,
+    identity: QueryCaller,
+    has_permission: bool,
+    is_cross_site: bool,
+}
+
+impl ArchiveCaller {
+    pub(crate) fn from_parts(parts: &Parts) -> Result<Self, ArchiveApiError> {
+        Self::new(parts.uri.clone(), &parts.headers, &parts.extensions)
+    }
+
+    pub(crate) fn from_grpc<T>(request: &tonic::Request<T>) -> Result<Self, ArchiveApiError> {
+        Self::new(Uri::default(), request.metadata().as_ref(), request.extensions())
+    }
+
+    fn new(uri: Uri, headers: &HeaderMap, extensions: &Extensions) -> Result<Self, ArchiveApiError> {
+        let tenant = tenant_from_headers(headers).map_err(|error| ArchiveApiError::bad_request(error.to_string()))?;
+        let mut request = Request::new(Body::empty());
+        *request.uri_mut() = uri;
+        *request.headers_mut() = headers.clone();
+        let principal = extensions.get::<Principal>();
+        Ok(Self {
+            tenant,
+            audit: AuditContext::from_extensions(extensions),
+            identity: QueryCaller::from_extensions(extensions),
+            has_permission: principal.is_none_or(|user| user.has_permission_in(Permission::Archive, tenant)),
+            is_cross_site: is_cross_site(&request),
+        })
+    }
+
+    pub(super) fn authorize_copy(&self) -> Result<(), ArchiveApiError> {
+        let (label, reason) = if self.is_cross_site {
+            ("cross-site", "cross-site requests cannot archive traces")
+        } else if !self.has_permission {
+            ("forbidden", "the user has no permission to archive in this tenant")
+        } else {
+            return Ok(());
+        };
+        metrics::counter!("vt_requests_refused_total", "reason" => label).increment(1);
+        self.audit.record_rejection(reason);
+        Err(ArchiveApiError::new(StatusCode::FORBIDDEN, reason))
+    }
+
+    /// Returns a request whose results are neither partial nor truncated.
+    pub(super) fn query_request(&self, members: MemberSelection) -> QueryRequest {
+        let mut caller = self.identity.clone();
+        caller.scope.members = members;
+        QueryRequest {
+            caller,
+            text: "an archive request".to_owned(),
+            kind: ResultKind::Traces,
+            allow_partial: Some(false),
+        }
+    }
+}
