@@ -161,6 +161,13 @@ groups:
         annotations:
           summary: "{{ $labels.job }} returns partial query results. Bring the missing storage nodes back."
           runbook: docs/runbooks.md#vtpartialanswers
+      - alert: VtFederationMemberDown
+        expr: min by (job, namespace, member, mirror) (vt_federation_member_up) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} cannot query the member {{ $labels.member }}. Run vtctl status on a select node for the cause."
+          runbook: docs/runbooks.md#vtfederationmemberdown
 
   - name: vt-storage
     rules:

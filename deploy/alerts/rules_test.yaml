@@ -726,3 +726,20 @@ tests:
               summary: "s2 may have lost acknowledged spans from its WAL that no other replica has. Check its log."
               runbook: docs/runbooks.md#vtwalincomplete
       - {eval_time: 80m, alertname: VtWalIncomplete, exp_alerts: []}
+
+  - name: a mirror that one select node cannot query alerts, and a restart does not
+    interval: 1m
+    input_series:
+      - {series: 'vt_federation_member_up{job="vt",instance="q1",member="eu",mirror="0"}', values: '1 0x9 1x10'}
+      - {series: 'vt_federation_member_up{job="vt",instance="q2",member="eu",mirror="0"}', values: '1x20'}
+      - {series: 'vt_federation_member_up{job="vt",instance="q1",member="eu",mirror="1"}', values: '1x20'}
+      - {series: 'vt_federation_member_up{job="vt",instance="q1",member="archive",mirror="0"}', values: '1x5 0x2 1x12'}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: VtFederationMemberDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, member: eu, mirror: "0"}
+            exp_annotations:
+              summary: "vt cannot query the member eu. Run vtctl status on a select node for the cause."
+              runbook: docs/runbooks.md#vtfederationmemberdown
+      - {eval_time: 15m, alertname: VtFederationMemberDown, exp_alerts: []}

@@ -4,6 +4,7 @@
 - README.md and values.schema.json. A comment `# -- text` above a key documents it. Types come from the defaults or the tables below.
 - files/values.json: all known values, including those of VictoriaTraces, to detect misspelled and missing ones.
 - files/alerts.json and files/dashboard.json: copies from deploy/alerts and deploy/grafana. A chart can read only its own files.
+- vt-single/files/archive-*.sh: copies from vt-cluster.
 """
 
 import json
@@ -28,7 +29,7 @@ STRINGS = {"type": "array", "items": {"type": "string"}}
 OBJECTS = {"type": "array", "items": {"type": "object"}}
 STRING = {"type": "string"}
 WEIGHT_PATTERN = "^([1-9][0-9]{0,4}([.][0-9]+)?|0[.]0?[1-9][0-9]*)$"
-PERMISSION = {"enum": ["insert", "select", "metrics", "admin", "tenant_admin", "erase"]}
+PERMISSION = {"enum": ["insert", "select", "metrics", "admin", "tenant_admin", "erase", "federate", "archive"]}
 PERMISSIONS = {"type": "array", "minItems": 1, "items": PERMISSION}
 
 
@@ -44,13 +45,15 @@ def table_with_permissions(required: str, optional: str, **types: Json) -> Json:
     return schema | {"oneOf": [{"required": ["permissions"]}, {"required": ["rights"]}]}
 
 
+SECRET_REF = table_schema("name key", "")
+URLS = {"type": "array", "items": {**STRING, "pattern": "^https?://"}}
 USER = table_with_permissions("name", "password_hash token_sha256 tenants", tenants=STRINGS)
 PROVIDER = table_schema(
     "name issuer",
     """label client_id client_secret client_secret_file clientSecretRef scopes audiences header session name_claim end_session ca_file
     caCertificate allow_http jwks_url jwks_token_file jwks_file alb_keys_url alb_arn cli_client_id cli_scopes mcp_oauth mcp_scopes
     denied_users sessions_not_before assume_email_verified sign_out_url cli_public_secret""",
-    clientSecretRef=table_schema("name key", ""),
+    clientSecretRef=SECRET_REF,
     scopes=STRINGS,
     audiences=STRINGS,
     denied_users=STRINGS,
@@ -67,6 +70,15 @@ GRANT = table_with_permissions(
     value={**STRINGS, "type": ["string", "array"]},
     tenants=STRINGS,
     subgroups={"type": "boolean"},
+)
+MEMBER = table_schema(
+    "name",
+    """urls tenants from until tokenSecretRef caSecretRef token_file username password_file tls_ca_file tls_cert_file tls_key_file
+    tls_server_name""",
+    urls=URLS,
+    tenants={"type": "object", "additionalProperties": STRING},
+    tokenSecretRef=SECRET_REF,
+    caSecretRef=SECRET_REF,
 )
 # Schemas by the last segment of a key's path. They override the type of the default.
 BY_NAME: dict[str, Json] = {
@@ -93,7 +105,8 @@ BY_NAME: dict[str, Json] = {
     "extraDnsNames": STRINGS,
     "accessModes": STRINGS,
     "trustedProxies": STRINGS,
-    "urls": {"type": "array", "items": {**STRING, "pattern": "^https?://"}},
+    "urls": URLS,
+    "members": {"type": "array", "items": MEMBER},
     "users": {"type": "array", "items": USER},
     "providers": {"type": "array", "items": PROVIDER},
     "grants": {"type": "array", "items": GRANT},
@@ -112,7 +125,7 @@ BY_NAME: dict[str, Json] = {
     "keepWithin": {**STRING, "pattern": "^([1-9][0-9]*[hdwy])?$"},
     "restoreFrom": {**STRING, "pattern": "^((s3|gs|az|file)://.+/.+)?$"},
     **dict.fromkeys(["env", "envFrom", "extraVolumes", "extraVolumeMounts", "extraContainers", "initContainers"], OBJECTS),
-    **dict.fromkeys(["tolerations", "topologySpreadConstraints", "from", "metrics"], OBJECTS),
+    **dict.fromkeys(["tolerations", "topologySpreadConstraints", "from", "egressTo", "metrics"], OBJECTS),
 }
 # Values with arbitrary content, mostly Kubernetes objects.
 OPAQUE = {
@@ -340,6 +353,8 @@ def main() -> None:
         files[chart / "files" / "alerts.json"] = compact(yaml.safe_load((HERE.parent / "alerts/rules.yaml").read_text()))
         dashboard = HERE.parent / "grafana/dashboards" / f"{chart.name}.json"
         files[chart / "files" / "dashboard.json"] = compact(json.loads(dashboard.read_text()))
+    for script in HERE.glob("vt-cluster/files/archive-*.sh"):
+        files[HERE / "vt-single" / "files" / script.name] = script.read_text()
     write_or_check(__file__, files)
 
 

@@ -15,7 +15,10 @@ from archives import DIRECTORY, Entry
 
 USER = 1000
 # Tools for the charts' scripts, the compose file, docs/operate/snapshots.md and basic debugging.
-TOOLS = ["base64", "bash", "cat", "df", "du", "getent", "grep", "head", "ls", "mkdir", "rm", "sed", "seq", "sleep", "tar", "tr"]
+TOOLS = [
+    "base64", "bash", "cat", "df", "du", "getent", "grep", "head", "ls", "mkdir", "rm", "sed", "seq", "sha256sum", "sleep", "tar",
+    "tr",
+]  # fmt: skip
 # Not /etc/ssl/certs, which also has the CAs that were added on this machine.
 AUTHORITIES = pathlib.Path("/usr/share/ca-certificates/mozilla")
 ZONES = pathlib.Path("/usr/share/zoneinfo")

@@ -134,6 +134,46 @@ backup:
   # -- Restore the backup even if some of its objects are missing or corrupt. Their spans are reported as damaged
   restoreSkipDamaged: false
 
+federation:
+  # -- Other deployments that queries also read, as objects with the keys of `[[member]]` (docs/reference/federation.md). In addition,
+  # `tokenSecretRef` and `caSecretRef` give the `name` and `key` of Secrets with the member's token and CA certificate
+  members: []
+  # -- NetworkPolicy peers of the members, such as an `ipBlock`. They are allowed if `server.networkPolicy.egress` restricts outgoing traffic
+  egressTo: []
+
+archive:
+  # -- Deploy an archive (docs/data/archive.md): one `vtsingle` without disk limits, downsampling or tiering. It has the image, security contexts,
+  # node selector, tolerations and scrape settings of `server`, and admits the peers of `server.networkPolicy`
+  enabled: false
+  # -- How long archived traces are kept, from their start. Confirm a shorter period with `vtctl settings` in the archive's pod
+  retentionPeriod: 2y
+  # -- Secret with two different tokens: `token` for `vtctl` in the archive's pod, and `live-token` for this release. Restart that pod after
+  # changing them. If empty, Helm generates one and keeps it. With `helm template` and Argo CD, a Job with its own Role does that
+  secretName: ""
+  # -- Users who may search or erase in the archive itself, in the format of `auth.users`. Default: `auth.users`
+  users: []
+  # -- Additional flags, as `name: value` (docs/reference/flags.md)
+  extraArgs:
+    loggerFormat: json
+  env: []
+  envFrom: []
+  resources:
+    requests: {cpu: 50m, memory: 256Mi}
+    limits: {memory: 2Gi}
+  persistentVolume:
+    # -- Default: that of `server`
+    storageClassName: ""
+    # -- Use this PersistentVolumeClaim instead of creating one
+    existingClaim: ""
+    # -- A full archive rejects new traces. The volume remains after `helm uninstall`
+    size: 10Gi
+  service:
+    type: ClusterIP
+    annotations: {}
+    labels: {}
+  podAnnotations: {}
+  podLabels: {}
+
 jobs:
   # -- Resources of the backup and test pods. They replace the default: requests of 0 and a memory limit of 64Mi
   resources: {}

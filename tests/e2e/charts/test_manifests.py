@@ -19,6 +19,7 @@ CASES = [
     ("vt-cluster", "cluster-victoriatraces.yaml"),
     ("vt-cluster", "cluster-tls.yaml"),
     ("vt-cluster", "options.yaml"),
+    ("vt-cluster", "federation.yaml"),
     ("vt-cluster", "../released/0.1.0/vt-cluster-values.yaml"),
     ("vt-cluster", "../released/0.2.0/vt-cluster-values.yaml"),
     ("vt-cluster", "../released/0.3.0/vt-cluster-values.yaml"),
@@ -29,6 +30,7 @@ CASES = [
     ("vt-single", "single-victoriatraces.yaml"),
     ("vt-single", "single-tls.yaml"),
     ("vt-single", "options.yaml"),
+    ("vt-single", "federation.yaml"),
     ("vt-single", "../released/0.1.0/vt-single-values.yaml"),
     ("vt-single", "../released/0.2.0/vt-single-values.yaml"),
     ("vt-single", "../released/0.3.0/vt-single-values.yaml"),
@@ -136,7 +138,7 @@ def command_lines(objects):
         if o["kind"] in ("Deployment", "StatefulSet"):
             container = o["spec"]["template"]["spec"]["containers"][0]
             flags = {flag.split("=")[0].lstrip("-") for flag in container["args"]}
-            yield pathlib.Path(container["command"][0]).name, flags
+            yield pathlib.Path(container["command"][-1]).name, flags
 
 
 @pytest.mark.parametrize("chart, values", CASES)

@@ -521,3 +521,14 @@ def test_new_options_work_with_the_reused_values_of_an_earlier_chart(release, tm
     if chart == "vt-cluster":
         spread = release.api.get("StatefulSet", STORAGE)["spec"]["template"]["spec"]["topologySpreadConstraints"]
         assert (spread[-1]["topologyKey"], spread[-1]["whenUnsatisfiable"]) == ("topology.kubernetes.io/zone", "DoNotSchedule")
+
+
+@pytest.mark.parametrize("chart", ["vt-cluster", "vt-single"])
+def test_the_archive_keeps_its_tokens(release, chart):
+    name = f"traces-{chart}-archive"
+    assert "no effect" not in release.helm("install", "--set=archive.enabled=true", chart=chart)
+    tokens = dict(release.api.get("Secret", name)["data"])
+    release.helm("upgrade", "--set=archive.enabled=true", chart=chart)
+    assert release.try_helm("uninstall", "traces").returncode == 0
+    release.helm("install", "--set=archive.enabled=true", chart=chart)
+    assert release.api.get("Secret", name)["data"] == tokens

@@ -276,6 +276,16 @@ def test_a_cluster_that_runs_without_a_secret_gets_one_without_an_outage(cluster
     assert secret_data(kubernetes)[variable["valueFrom"]["secretKeyRef"]["key"]] == "true"
 
 
+def test_the_tokens_of_the_archive_are_created_once(cluster, kubernetes):
+    (job,) = [o for o in template("vt-single", "federation.yaml") if o["kind"] == "Job"]
+    container = job["spec"]["template"]["spec"]["containers"][0]
+    tokens = []
+    for _ in range(2):
+        cluster.run([*container["command"], *container["args"]])
+        tokens.append(dict(kubernetes.objects["Secret", "traces-vt-single-archive"]["stringData"]))
+    assert tokens[0] == tokens[1] and tokens[0]["token"] != tokens[0]["live-token"]
+
+
 def test_a_new_cluster_requires_its_secret_from_the_start(cluster, kubernetes):
     """Also with `kubectl apply`, where the StatefulSet exists before the Job runs."""
     statefulset(kubernetes, 3, generation=1)

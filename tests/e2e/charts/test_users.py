@@ -61,6 +61,7 @@ def mounted(objects, spec, others):
 
 OTHERS = {
     "vt-keycloak": {"secret": CLIENT_SECRET},
+    "vt-archive": {"token": "ARCHIVE-ADMIN\n", "live-token": "LIVE\n"},
     "vt-operator": {"token": "ADMIN"},
     "traces-vt-cluster-cluster": {"secret": "of all nodes"},
 }
@@ -180,14 +181,15 @@ class Pod:
 
     def __init__(self, objects, spec, root, flags):
         def moved(text):
-            return text.replace("/etc/vt/", f"{root}/etc/vt/")
+            return text.replace("/etc/vt/", f"{root}/etc/vt/").replace("/dev/shm/", f"{root}/")
 
         for path, text in mounted(objects, spec, OTHERS).items():
             pathlib.Path(moved(path)).parent.mkdir(parents=True, exist_ok=True)
             pathlib.Path(moved(path)).write_text(moved(text))
         container = spec["containers"][0]
         flags = dict(moved(flag).split("=", 1) for flag in container["args"]) | {"--httpListenAddr": "127.0.0.1:0"} | flags
-        command = [BINARIES / pathlib.Path(container["command"][0]).name, *(f"{name}={value}" for name, value in flags.items())]
+        *wrapper, program = map(moved, container["command"])
+        command = [*wrapper, BINARIES / pathlib.Path(program).name, *(f"{name}={value}" for name, value in flags.items())]
         self.log, self.output = root / "log", root / "output"
         environment = {name: value for name, value in os.environ.items() if not name.startswith("VT_")}
         with self.log.open("w") as log, self.output.open("w") as output:

@@ -70,6 +70,9 @@ def test_the_cluster_dashboard_uses_exported_metrics(cluster):
 def test_alerts_use_exported_metrics(cluster, tmp_path):
     # Only a node with remote write has its metrics. Whether the receiver accepts the samples does not matter.
     flags = [f"--remoteWrite.url=http://{cluster[0].addr}/api/v1/write", f"--remoteWrite.queuePath={tmp_path}/queue"]
+    # The same holds for a federation member.
+    (tmp_path / "federation.toml").write_text(f'[[member]]\nname = "eu"\nurls = ["http://{cluster[0].addr}"]\n')
+    flags.append(f"--federation.config={tmp_path}/federation.toml")
     writer = Node("vtselect", tmp_path, free_ports(1)[0], f"--storageNode={cluster[0].addr}", *flags)
 
     def missing_by_alert():

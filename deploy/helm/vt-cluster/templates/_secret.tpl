@@ -10,14 +10,6 @@
 {{- if regexMatch ":v?0[.]1[.]" (include "vt.image" (dict "root" . "name" "vtstorage")) }}true{{ end -}}
 {{- end -}}
 
-{{/* True if Helm can look up objects in the cluster. Every namespace has this service account, and the `default` namespace exists even
-if the release's does not yet. */}}
-{{- define "vt.canLookup" -}}
-{{- if or (lookup "v1" "ServiceAccount" .Release.Namespace "default") (lookup "v1" "Namespace" "" "default") -}}
-true
-{{- end -}}
-{{- end -}}
-
 {{/* The Secret's name, or empty if there is none. None is generated if the components are in different releases, because the others
 would not know it, or if it needs a Job and `rbac.create` is false. The result is cached in the root context, which all templates
 share. */}}

@@ -16,7 +16,8 @@
 {{- $args := default (dict) $values.extraArgs }}
 {{- /* Flags can also come from a file or the environment; and with `fullnameOverride`, another release may have the storage nodes. */}}
 {{- $isConfiguredElsewhere := or (hasKey $args "config") $values.envFrom (contains "storagenode" (toJson $values.env | lower)) $.Values.fullnameOverride }}
-{{- if and $values.enabled (not (or $storage.enabled (hasKey $args "storageNode") $isConfiguredElsewhere)) }}
+{{- $hasMembers := and (eq $name "vtselect") $.Values.federation.members }}
+{{- if and $values.enabled (not (or $storage.enabled $hasMembers (hasKey $args "storageNode") $isConfiguredElsewhere)) }}
 {{- $errors = append $errors (printf "%s has no storage nodes: set vtstorage.enabled, or list them in %s.extraArgs.storageNode" $name $name) }}
 {{- end }}
 {{- end }}
@@ -35,10 +36,10 @@
 {{- if and $storage.enabled (include "vt.cluster.changesSecret" .) }}
 {{- $errors = append $errors "cluster.secretName differs from the secret of the running storage nodes, which would reject the new nodes. Start with a copy of the current secret, then rotate it (docs/security/tls.md)" }}
 {{- end }}
-{{- if and .Values.auth.secretName (not .Values.auth.operatorSecretName) }}
+{{- if and $storage.enabled .Values.auth.secretName (not .Values.auth.operatorSecretName) }}
 {{- $errors = append $errors "auth.secretName needs auth.operatorSecretName: set it to a Secret with the token of the user that drains storage nodes" }}
 {{- end }}
-{{- if include "vt.users.areInValues" . }}
+{{- if and $storage.enabled (include "vt.users.areInValues" .) }}
 {{- $hasAdmin := false }}
 {{- range .Values.auth.users }}{{ if and .token_sha256 (has "admin" (.permissions | default .rights)) }}{{ $hasAdmin = true }}{{ end }}{{ end }}
 {{- if not (and $hasAdmin .Values.auth.operatorSecretName) }}

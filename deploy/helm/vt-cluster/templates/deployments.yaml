@@ -13,7 +13,8 @@
 {{- $grpc := include "vt.grpcPort" $ctx }}
 {{- $flags := include "vt.secretFlags" $ctx | fromJson }}
 {{- $_ := set $flags "httpListenAddr" (printf ":%s" (include "vt.port" $ctx)) }}
-{{- $_ := set $flags "storageNode" (include "vt.storage.addr" $) }}
+{{- $onlyFederates := and (eq $name "vtselect") $.Values.federation.members (not $.Values.vtstorage.enabled) }}
+{{- if not $onlyFederates }}{{ $_ := set $flags "storageNode" (include "vt.storage.addr" $) }}{{ end }}
 {{- if $grpc }}{{ $_ := set $flags "otlpGRPCListenAddr" (printf ":%s" $grpc) }}{{ end }}
 {{- $zoneLabel := and (eq $name "vtselect") $values.zoneLabel }}
 {{- if $zoneLabel }}{{ $_ := set $flags "cluster.zone" "$(ZONE)" }}{{ end }}

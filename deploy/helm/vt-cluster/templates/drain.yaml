@@ -20,7 +20,7 @@ drain themselves. */}}
 {{- if $values.enabled }}
 {{- $access := include "vt.vtctl.access" $ctx | fromJson }}
 {{- $arguments := list (include "vt.component" $ctx) (include "vt.storage.addr" .) (toString $values.replicaCount) (toString $before) (include "vt.storage.hasRbac" .) }}
-{{- $job := dict "root" $ "script" "drain.sh" "mounts" $access.mounts "volumes" $access.volumes }}
+{{- $job := dict "root" $ "name" "vtstorage" "script" "drain.sh" "mounts" $access.mounts "volumes" $access.volumes }}
 {{- $_ := set $job "arguments" (concat $arguments (include "vt.storage.vtctlFlags" . | fromJsonArray)) }}
 {{- $_ := set $job "seconds" $values.drainTimeoutSeconds }}
 {{- /* Use the running image, because the new one may be misspelled. Without cluster access that is not possible, so the Job gets a

@@ -36,7 +36,7 @@ spec:
   ca: {secretName: {{ include "vt.component" $ca }}}
 {{- end }}
 {{- $dnsNames := list }}
-{{- range $name := .names }}
+{{- range $name := ternary (append .names "archive") .names (eq true .root.Values.archive.enabled) }}
 {{- $ctx := dict "root" $.root "name" $name }}
 {{- $service := include "vt.component" $ctx }}
 {{- $qualified := printf "%s.%s" $service $.root.Release.Namespace }}

@@ -115,6 +115,9 @@ spec:
   {{- with .policy.egress }}
   egress:
     {{- toYaml . | nindent 4 }}
+    {{- with and (has $.name (list "server" "vtselect")) (include "vt.federation.egress" $.root | fromJsonArray) }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
     {{- with $.callees }}
     - to:
         - podSelector:

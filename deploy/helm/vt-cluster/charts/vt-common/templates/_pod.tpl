@@ -129,9 +129,12 @@ podAntiAffinity:
 labels:
   {{- $more := merge (dict) (default (dict) $values.podLabels) (dict "app" (default .name $values.name)) }}
   {{- include "vt.labels" (merge (dict "labels" $more) .) | nindent 2 }}
-{{- /* Restarts the pods when a credential changes. */}}
+{{- /* Restarts the pods when a credential or the federation config changes. */}}
 {{- $checksum := dict }}
 {{- with include "vt.credentials" . | fromJson }}{{ $checksum = dict "checksum/flags" (toJson . | sha256sum | trunc 8) }}{{ end }}
+{{- if hasKey (include "vt.files" . | fromJson) "federation" }}
+{{- $_ := set $checksum "checksum/federation" (include "vt.federation.config" .root | sha256sum | trunc 8) }}
+{{- end }}
 {{- with merge $checksum (default (dict) $values.podAnnotations) (default (dict) .root.Values.global.extraAnnotations) (default (dict) .annotations) }}
 annotations:
   {{- include "vt.stringMap" . | nindent 2 }}
@@ -157,7 +160,7 @@ annotations:
 default. */}}
 {{- define "vt.port" -}}
 {{- $values := get .root.Values .name -}}
-{{- $port := dict "vtinsert" 10481 "vtselect" 10471 "vtstorage" 10491 "server" 10428 | dig .name 0 -}}
+{{- $port := dict "vtinsert" 10481 "vtselect" 10471 "vtstorage" 10491 "server" 10428 "archive" 10428 | dig .name 0 -}}
 {{- if ge (int $values.service.servicePort) 1024 -}}
 {{- $port = int $values.service.servicePort -}}
 {{- end -}}

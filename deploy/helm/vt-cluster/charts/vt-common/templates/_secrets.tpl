@@ -3,13 +3,16 @@
 {{/* A component's secrets by their directory in /etc/vt, as JSON. "needsToken" adds the token for vtctl even without users. */}}
 {{- define "vt.secrets" -}}
 {{- $secrets := dict "tls" .root.Values.tls.secretName "auth" (include "vt.users.secretName" .root) -}}
-{{- if ne .name "server" -}}
+{{- if eq .name "archive" -}}
+{{- $secrets = dict "tls" $secrets.tls "operator" (include "vt.archive.secretName" .root) -}}
+{{- else if ne .name "server" -}}
 {{- $_ := set $secrets "cluster" (include "vt.cluster.secretName" .root) -}}
 {{- end -}}
 {{- if and (or $secrets.auth .needsToken) (has .name (list "server" "vtstorage")) -}}
 {{- $_ := set $secrets "operator" .root.Values.auth.operatorSecretName -}}
 {{- end -}}
 {{- if has .name (list "server" "vtselect") -}}
+{{- $secrets = merge $secrets (include "vt.federation.secrets" .root | fromJson) -}}
 {{- $_ := set $secrets "notifier-token" .root.Values.notifier.bearerTokenSecretName -}}
 {{- range $index, $provider := .root.Values.auth.providers -}}
 {{- $_ := set $secrets (printf "client-secret-%d" $index) ($provider.clientSecretRef).name -}}
@@ -35,7 +38,8 @@ the cluster components that have the flag. */}}
 {{- $mask := dict "text" .Values.mask.rules "flag" "mask.config" "readers" (list "vtinsert") -}}
 {{- $tenants := dict "text" .Values.tenants.config "flag" "tenant.config" "readers" (list "vtinsert" "vtselect") -}}
 {{- $prices := dict "text" .Values.prices.config "flag" "prices.config" "readers" (list "vtselect") -}}
-{{- toJson (dict "mask" $mask "tenants" $tenants "prices" $prices) -}}
+{{- $federation := dict "text" (include "vt.federation.config" .) "flag" "federation.config" "readers" (list "vtselect") -}}
+{{- toJson (dict "mask" $mask "tenants" $tenants "prices" $prices "federation" $federation) -}}
 {{- end -}}
 
 {{/* A component's files and their flags, as JSON. */}}

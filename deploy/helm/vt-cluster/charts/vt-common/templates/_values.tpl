@@ -138,7 +138,7 @@ configures differently. "names" are the components. */}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
-{{- range $name := without .names "vtinsert" "vtselect" -}}
+{{- range $name := append (without .names "vtinsert" "vtselect") "archive" -}}
 {{- $statefulSet := include "vt.component" (dict "root" $.root "name" $name) -}}
 {{- /* Kubernetes appends 11 characters to form a pod label, and creates no pods if that label is too long. */ -}}
 {{- if and (dig "enabled" true (get $.root.Values $name)) (gt (len $statefulSet) 52) -}}
@@ -174,6 +174,7 @@ configures differently. "names" are the components. */}}
 {{- $errors = append $errors "audit.trustedProxies has no effect without audit.log" -}}
 {{- end -}}
 {{- $errors = concat $errors (include "vt.users.errors" .root | fromJsonArray) -}}
+{{- $errors = concat $errors (include "vt.federation.errors" .root | fromJsonArray) -}}
 {{- with $errors -}}
 {{- fail (printf "\n\n  %s\n" (join "\n  " .)) -}}
 {{- end -}}

@@ -62,7 +62,10 @@ volumeMounts:
 {{- $volumes = list $volume -}}
 {{- end -}}
 {{- range $folder, $secret := include "vt.secrets" . | fromJson -}}
-{{- $volumes = append $volumes (dict "name" (include "vt.secretVolume" $folder) "secret" (dict "secretName" $secret)) -}}
+{{- $source := dict "secretName" $secret -}}
+{{- /* The other key is the archive's admin token. */ -}}
+{{- if eq $folder "archive-token" }}{{ $_ := set $source "items" (list (dict "key" "live-token" "path" "live-token")) }}{{ end -}}
+{{- $volumes = append $volumes (dict "name" (include "vt.secretVolume" $folder) "secret" $source) -}}
 {{- end -}}
 {{- range $name, $_ := include "vt.files" . | fromJson -}}
 {{- $volumes = append $volumes (dict "name" $name "configMap" (dict "name" (include "vt.component" (dict "root" $.root "name" $name)))) -}}
@@ -115,7 +118,7 @@ volumes:
 {{/* The existing claim, if there is only one pod. Several pods cannot share it. */}}
 {{- define "vt.existingClaim" -}}
 {{- $values := get .root.Values .name -}}
-{{- if and $values.persistentVolume.existingClaim (or (eq .name "server") (eq (int $values.replicaCount) 1)) -}}
+{{- if and $values.persistentVolume.existingClaim (or (ne .name "vtstorage") (eq (int $values.replicaCount) 1)) -}}
 {{- tpl $values.persistentVolume.existingClaim .root -}}
 {{- end -}}
 {{- end -}}

@@ -1,0 +1,19 @@
+# Creates the archive's tokens unless they exist, for Argo CD and `helm template … | kubectl apply`.
+#
+# $1 is the path of Secrets in the Kubernetes API, $2 the Secret's name, and $3 its metadata as JSON.
+secrets=$1 name=$2 metadata=$3
+access=/var/run/secrets/kubernetes.io/serviceaccount kubernetes=https://kubernetes.default.svc
+api_flags=(--addr "$kubernetes" "--tlsCAFile=$access/ca.crt" "--bearerTokenFile=$access/token")
+
+new_token() { head -c 33 /dev/urandom | base64 -w 0; }
+
+data="\"token\":\"$(new_token)\",\"live-token\":\"$(new_token)\""
+secret="{\"apiVersion\":\"v1\",\"kind\":\"Secret\",\"metadata\":$metadata,\"stringData\":{$data}}"
+if output=$(printf '%s' "$secret" | vtctl post "$secrets" "${api_flags[@]}" 2>&1); then
+  echo "Created the Secret $name."
+elif [[ $output == "vtctl: $kubernetes: status 409: "* ]]; then
+  echo "The Secret $name already exists."
+else
+  echo "Cannot create the Secret $name: $output. Create it yourself, and set archive.secretName to its name."
+  exit 1
+fi
