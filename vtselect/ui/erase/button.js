@@ -1,6 +1,7 @@
 // The button that erases the data shown on a page. The rest of this folder is loaded on click.
 
 import { serverInfo } from '../shared/about.js';
+import { selectedTenants } from '../shared/address.js';
 import { button } from '../shared/notice.js';
 import { showToast } from '../shared/toast.js';
 
@@ -13,6 +14,7 @@ import { showToast } from '../shared/toast.js';
  */
 export function eraseButton(getTarget, className) {
   const open = async () => {
+    if (selectedTenants().length > 1) return showToast('An erasure covers one tenant. Select only one in the top bar.');
     try {
       const [{ showDialog }, target] = await Promise.all([import('./dialog.js'), getTarget()]);
       await showDialog(target);

@@ -63,7 +63,9 @@ class EraseDialog {
     /** @type {ErasureEstimate} */
     const estimate = await (await this.#post('/count', params)).json();
     if (estimate.count === 0) {
-      return setChildren(this.#error, 'Nothing matches, so there is nothing to erase.', ...leftoverWarnings(estimate));
+      const hasOthers = estimate.archive || estimate.uncovered_members;
+      const text = hasOthers ? 'Nothing matches in this deployment.' : 'Nothing matches, so there is nothing to erase.';
+      return setChildren(this.#error, text, ...leftoverWarnings(estimate));
     }
     const eraseSubmit = make('button', { class: 'button failed', disabled: true }, 'Erase');
     const confirmation = make('input', {
@@ -123,7 +125,9 @@ class EraseDialog {
       if (erasure.state === 'done') return;
       await new Promise((done) => setTimeout(done, POLL_MS));
       try {
-        erasure = await (await eraseRequest(`/${erasure.number}`)).json();
+        // Only the response to the submission covers other deployments.
+        const { archive, uncovered_members } = erasure;
+        erasure = { archive, uncovered_members, ...(await (await eraseRequest(`/${erasure.number}`)).json()) };
         setChildren(this.#error);
       } catch (error) {
         setChildren(this.#error, `${toSentence(errorMessage(error))} Retrying.`);

@@ -60,14 +60,27 @@ export function progressSummary(erasure) {
   ];
 }
 
-/** Names the snapshots and backups that may still contain the data. @param {ErasureEstimate | Erasure} counts */
+/** Names the snapshots, backups and other deployments that may still contain the data. @param {ErasureEstimate | Erasure} counts */
 export function leftoverWarnings(counts) {
   const snapshots = [...new Set(counts.snapshots.map(({ name }) => name))].join(', ');
   const backups = (counts.backups ?? []).map(({ name }) => name).join(', ');
+  const members = (counts.uncovered_members ?? []).join(', ');
   const warnings = [
+    members && `Other members are not changed. Repeat the erasure in each of them: ${members}.`,
     snapshots && `Snapshots are not changed. These may still contain the spans: ${snapshots}.`,
     backups && `Backups are not changed, so erase again after you restore one of these: ${backups}.`,
     ...(counts.backup_warnings ?? []).map((warning) => toSentence(warning)),
   ];
-  return warnings.filter(Boolean).map((warning) => make('p', { class: 'warning' }, warning));
+  return [...warnings.filter(Boolean).map((warning) => make('p', { class: 'warning' }, warning)), ...archiveMatches(counts)];
+}
+
+/** @param {ErasureEstimate | Erasure} counts */
+function archiveMatches({ archive, what }) {
+  if (!archive) return [];
+  if (archive.count === 0) return [make('p', { class: 'second' }, 'The archive has no matches.')];
+  const text =
+    archive.count === null
+      ? `The archive may have matches, and is not changed. ${toSentence(archive.error ?? '')} To count them later, run:`
+      : `The archive has ${pluralize(archive.count, what === 'traces' ? 'matching trace' : 'matching span')}, and is not changed. To erase there, run:`;
+  return [make('p', { class: 'warning' }, text), make('p', { class: 'subject mono' }, archive.command)];
 }

@@ -30,6 +30,9 @@ interface ErasureCounts {
   snapshots: Snapshot[];
   backups?: { name: string; stays_erased: boolean }[];
   backup_warnings?: string[];
+  /** Matches in the archive, if there is one. `count` is null if it could not be queried */
+  archive?: { count: number | null; error: string | null; command: string | null };
+  uncovered_members?: string[];
 }
 
 export interface ErasureEstimate extends ErasureCounts {

@@ -1,5 +1,6 @@
 // Anomalies that the server detects: the anomaly cards, and the markers on the charts.
 
+import { serverInfo } from '../shared/about.js';
 import { setChildren, make } from '../shared/dom.js';
 import { markLines, fetchMarks } from '../shared/marks.js';
 import { AsyncPanel } from '../shared/panel.js';
@@ -7,6 +8,9 @@ import { drawAnomalies, anomalyMarkers, fetchAnomalies } from './anomalies.js';
 
 /** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
 /** @typedef {import('../shared/marks.js').Mark} Mark */
+
+/** Round trips to remote members add up, so there the requests do not wait for each other. */
+const hasRemoteMembers = async () => (await serverInfo()).members.length > 0;
 
 export class AnomalyPanel {
   /** Overlays for the upper and the lower chart. They survive redraws of the charts. */
@@ -55,7 +59,7 @@ export class AnomalyPanel {
       this.#pendingMarks = undefined;
       updateMarkers({ fetched });
     };
-    void after.then(loadMarks);
+    void hasRemoteMembers().then((isRemote) => (isRemote ? loadMarks() : after.then(loadMarks)));
   }
 
   /** Aborts the pending requests until `resume`. @param {string} reason */
@@ -77,7 +81,7 @@ export class AnomalyPanel {
   }
 
   /**
-   * Runs a quick analysis, then a full one.
+   * Runs a quick analysis, then a full one. With remote members, it runs only the full one.
    * @param {ExploreQuery} query
    * @param {Promise<unknown>} after
    * @param {(marks: Mark[]) => void} updateMarkers
@@ -92,12 +96,12 @@ export class AnomalyPanel {
     };
     // Reserve the space from the start to avoid a layout shift.
     if (!this.cards.body.hasChildNodes()) draw(null);
-    /** @param {'first' | 'full'} depth @param {typeof draw} onResult */
-    const analyze = (depth, onResult) =>
-      this.cards.show((requestSignal) => after.then(() => fetchAnomalies(range, depth, requestSignal)), onResult);
-    return analyze('first', (found) => {
+    const fetchFull = (/** @type {AbortSignal} */ signal) => fetchAnomalies(range, 'full', signal);
+    const fetchFirst = async (/** @type {AbortSignal} */ signal) =>
+      (await hasRemoteMembers()) ? fetchFull(signal) : after.then(() => fetchAnomalies(range, 'first', signal));
+    return this.cards.show(fetchFirst, (found) => {
       draw(found);
-      void analyze('full', draw);
+      if (!found.isFullAnalysis) void this.cards.show(fetchFull, draw);
     });
   }
 

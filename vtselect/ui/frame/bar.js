@@ -1,6 +1,6 @@
 // The top bar of every page. Parts that are not visible at first are loaded lazily.
 
-import { getParam, pageUrl, pagePath, onUrlChange } from '../shared/address.js';
+import { SCOPE_PARAMS, getParam, pageUrl, pagePath, onUrlChange } from '../shared/address.js';
 import { serverInfo } from '../shared/about.js';
 import { setChildren, icon, make } from '../shared/dom.js';
 import { bindFrameKeys, openGoto } from './frame_keys.js';
@@ -40,16 +40,17 @@ export function topBar(signal) {
   };
   draw();
   onUrlChange(draw, signal);
-  // All loaded data belongs to one tenant and environment, so reload if navigation changes either.
-  const initialTenant = getParam('tenant');
-  const initialEnvironment = getParam('env');
-  onUrlChange(() => (getParam('tenant') !== initialTenant || getParam('env') !== initialEnvironment) && location.reload(), signal);
+  // All loaded data belongs to the selected tenants, members and environment, so reload if navigation changes them.
+  const scope = () => JSON.stringify(SCOPE_PARAMS.map(getParam));
+  const initialScope = scope();
+  onUrlChange(() => scope() !== initialScope && location.reload(), signal);
   void import('./drop.js').then((module) => module.acceptFiles(signal));
   void import('./recent.js').then((module) => module.trackRecent(signal));
   void import('./refresh_control.js').then((module) => setChildren(refresh, module.refreshButtons(signal)));
   bindFrameKeys(signal);
   const tenant = make('span', {});
   serverInfo().then(async (info) => setChildren(tenant, (await import('./tenant.js')).tenantButton(info)));
+  serverInfo().then(async ({ members }) => tenant.after((await import('./members.js')).membersButton(members) ?? ''));
   serverInfo().then(async ({ refusal }) => refusal || tenant.before((await import('./environment.js')).environmentButton(signal)));
   return make(
     'header',

@@ -17,6 +17,7 @@ export async function copyLink() {
     link.searchParams.set('to', toIso(timeRange.to));
   }
   const { tenant, tenants } = await serverInfo();
-  if (tenant && (tenant !== DEFAULT_TENANT || tenants.length > 1)) link.searchParams.set('tenant', tenant);
+  if (tenant && !link.searchParams.get('tenant') && (tenant !== DEFAULT_TENANT || tenants.length > 1))
+    link.searchParams.set('tenant', tenant);
   await copyText(link.href, 'the link');
 }

@@ -19,7 +19,7 @@ export function environmentButton(signal) {
   const selected = getParam('env');
   /** '' stands for the spans without an environment. */
   const names = new Set(selected ? [selected] : []);
-  const button = make('button', { type: 'button', class: 'quiet environment', title: 'Environment' });
+  const button = make('button', { type: 'button', class: 'quiet scope', title: 'Environment' });
   const draw = () => {
     button.hidden = !selected && names.size < 2;
     setChildren(

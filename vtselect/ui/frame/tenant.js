@@ -1,8 +1,9 @@
 // The tenant selector. Hidden if there is nothing to choose.
 
-import { setParams, getParam } from '../shared/address.js';
+import { encodeList, fullTenantId, selectedTenants, setParams, getParam } from '../shared/address.js';
 import { setChildren, icon, make } from '../shared/dom.js';
-import { popupItem, popup } from '../shared/popup.js';
+import { popup } from '../shared/popup.js';
+import { multiChoice } from './multi_choice.js';
 
 /** @typedef {import('../shared/types.js').ServerInfo} ServerInfo */
 
@@ -11,24 +12,27 @@ const MIN_TENANTS_FOR_SEARCH = 10;
 
 /** @param {ServerInfo} info */
 export function tenantButton(info) {
-  const currentId = info.tenant || getParam('tenant');
+  const currentIds = getParam('tenant') ? selectedTenants() : [info.tenant];
   // Most servers without users have one tenant, although any client could name others.
   const hasChoice = info.tenants.length > 1 || (info.user !== null && info.more_tenants);
   if (!hasChoice && !getParam('tenant')) return null;
-  const shown = info.tenants.find((tenant) => tenant.id === currentId);
-  const button = make('button', { type: 'button', class: 'quiet', title: 'Tenant' }, shown?.name || currentId, icon('down'));
+  const current = currentIds.map((id) => info.tenants.find((tenant) => tenant.id === id) ?? { id, name: null });
+  // A selected tenant must be listed, so that it can be deselected.
+  const listed = [...new Set([...info.tenants, ...current])];
+  const label = make('span', { class: 'cut' }, current.map(({ id, name }) => name || id).join(', '));
+  const button = make('button', { type: 'button', class: 'quiet scope', title: 'Tenant' }, label, icon('down'));
   return popup(
     button,
     (close) => {
       /**
        * The top bar reloads the page when the tenant in the URL changes, because all loaded data belongs to the old one.
-       * @param {string} tenant
+       * @param {string[]} ids
        */
-      const selectTenant = (tenant) => {
+      const select = (ids) => {
         close();
-        setParams({ tenant });
+        setParams({ tenant: encodeList(ids) });
       };
-      return [...tenantList(info.tenants, currentId, selectTenant), info.more_tenants && otherTenantForm(selectTenant)];
+      return [...tenantList(listed, currentIds, select), info.more_tenants && otherTenantForm(select)];
     },
     'Tenant',
   );
@@ -37,37 +41,44 @@ export function tenantButton(info) {
 /**
  * Lists tenants by name, with a search field if there are many.
  * @param {ServerInfo['tenants']} tenants
- * @param {string} currentId
- * @param {(tenant: string) => void} selectTenant
+ * @param {string[]} currentIds
+ * @param {(ids: string[]) => void} select
  */
-function tenantList(tenants, currentId, selectTenant) {
+function tenantList(tenants, currentIds, select) {
+  const choice = multiChoice(currentIds, select);
   const text = (/** @type {ServerInfo['tenants'][number]} */ tenant) => tenant.name || tenant.id;
   const sorted = [...tenants].sort((a, b) => text(a).localeCompare(text(b), undefined, { numeric: true }));
   const list = make('div', {});
   const field = make('input', { 'aria-label': 'Find a tenant', placeholder: 'Find a tenant', autofocus: true });
   const draw = () => {
     const found = sorted.filter((tenant) => `${text(tenant)} ${tenant.id}`.toLowerCase().includes(field.value.trim().toLowerCase()));
-    const choices = found.map((tenant) =>
-      popupItem(text(tenant), () => selectTenant(tenant.id), { on: tenant.id === currentId, hint: tenant.name ? tenant.id : '' }),
-    );
+    const choices = found.map((tenant) => choice.item(tenant.id, text(tenant), tenant.name ? tenant.id : ''));
     setChildren(list, choices, field.value !== '' && found.length === 0 && make('p', { class: 'second small' }, 'No tenant has this name'));
   };
   field.addEventListener('input', draw);
   field.addEventListener('keydown', (event) => event.key === 'Enter' && list.querySelector('button')?.click());
   draw();
-  return [tenants.length >= MIN_TENANTS_FOR_SEARCH && make('div', { class: 'range-form' }, make('span', { class: 'field' }, field)), list];
+  return [
+    tenants.length >= MIN_TENANTS_FOR_SEARCH && make('div', { class: 'range-form' }, make('span', { class: 'field' }, field)),
+    list,
+    choice.footer,
+  ];
 }
 
-/** A form for entering a tenant ID, because unnamed tenants are not listed. @param {(tenant: string) => void} selectTenant */
-function otherTenantForm(selectTenant) {
-  const field = make('input', { 'aria-label': 'Other tenant', placeholder: 'Other: 12:0', pattern: '\\d+(:\\d+)?' });
+/** A form for entering tenant IDs, because unnamed tenants are not listed. @param {(ids: string[]) => void} select */
+function otherTenantForm(select) {
+  const field = make('input', {
+    'aria-label': 'Other tenant',
+    placeholder: 'Other: 12:0, 13:0',
+    pattern: '\\d+(:\\d+)?(, *\\d+(:\\d+)?)*',
+  });
   return make(
     'form',
     {
       class: 'range-form',
       onsubmit: (/** @type {Event} */ event) => {
         event.preventDefault();
-        if (field.value) selectTenant(field.value.includes(':') ? field.value : `${field.value}:0`);
+        if (field.value) select(field.value.split(/, */).map(fullTenantId));
       },
     },
     make('span', { class: 'field' }, field),

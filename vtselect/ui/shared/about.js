@@ -49,6 +49,8 @@ const DEFAULT_INFO = {
   quota: null,
   rejected_requests: [],
   accepts_spans: false,
+  members: [],
+  can_archive: false,
   limits: null,
   links: [],
   views: [],

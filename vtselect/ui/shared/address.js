@@ -36,6 +36,18 @@ export const decodeList = (text) =>
     .filter(Boolean)
     .map((name) => name.replace(/%2C|%25/g, (char) => decodeURIComponent(char)));
 
+/** The parameters that select the data of all pages. */
+export const SCOPE_PARAMS = ['tenant', 'members', 'env'];
+
+/** Adds the default project to an account ID. @param {string} id */
+export const fullTenantId = (id) => (id.includes(':') ? id : `${id}:0`);
+
+/** Tenant IDs. Empty for the user's default tenant. */
+export const selectedTenants = () => [...new Set(decodeList(getParam('tenant')).map(fullTenantId))];
+
+/** Names of federation members. Empty for all. */
+export const selectedMembers = () => decodeList(getParam('members'));
+
 /**
  * Changes URL parameters of the current page.
  * @param {ParamChanges} changes
@@ -48,14 +60,14 @@ export function setParams(changes, options = {}) {
 }
 
 /**
- * The URL of another page. It keeps the tenant, the environment, and the time range unless `changes` sets one.
+ * The URL of another page. It keeps the tenants, the members, the environment, and the time range unless `changes` sets one.
  * @param {string} to Path relative to the base, such as `trace/ID`
  * @param {ParamChanges} [changes]
  */
 export function pageUrl(to, changes = {}) {
   const params = new URLSearchParams();
   const time = 'from' in changes || 'range' in changes ? [] : ['from', 'to', 'range', 'refresh'];
-  for (const name of ['tenant', 'env', ...time]) {
+  for (const name of [...SCOPE_PARAMS, ...time]) {
     const value = getParam(name);
     if (value) params.set(name, value);
   }

@@ -1,6 +1,6 @@
 // The API client. Every response indicates whether it is partial and whether its numbers are estimates.
 
-import { apiBase, getParam } from './address.js';
+import { apiBase, getParam, selectedTenants } from './address.js';
 
 /** @typedef {Record<string, string | number | string[] | null | undefined>} Params */
 /**
@@ -59,9 +59,13 @@ export function allowPartial(allowed) {
 /** Why the latest partial response was partial. */
 export const partialReason = () => lastPartialReason || 'some of the stored spans cannot be read';
 
-/** The tenant headers. The tenant always comes from the URL, never from an earlier choice. @returns {Record<string, string>} */
-export function tenantHeaders() {
-  const [account, project = '0'] = getParam('tenant').split(':');
+/** Endpoints that cover only this deployment, and reject lists of tenants and members. */
+const LOCAL_PATHS = /^(archive|federation|retention|usage|ui\/status)\b/;
+
+/** The tenant headers. The tenants always come from the URL, never from an earlier choice. @returns {Record<string, string>} */
+export function tenantHeaders(tenants = selectedTenants()) {
+  if (tenants.length > 1) return { 'X-Scope-OrgID': tenants.join('|') };
+  const [account, project = '0'] = (tenants[0] ?? '').split(':');
   return account ? { AccountID: account, ProjectID: project } : {};
 }
 
@@ -82,8 +86,15 @@ export async function apiFetch(path, params = {}, options = {}) {
     for (const item of Array.isArray(value) ? value : [value]) form.append(name, String(item));
   }
   if (partialAllowed) form.set('allow_partial_response', '1');
-  const url = apiBase() + path;
-  const headers = { ...SIGN_IN_HEADER, ...tenantHeaders(), ...(options.body === undefined ? {} : { 'Content-Type': 'application/json' }) };
+  const isLocal = LOCAL_PATHS.test(path);
+  const tenants = isLocal ? selectedTenants().slice(0, 1) : selectedTenants();
+  const url = new URL(apiBase() + path, location.origin);
+  if (getParam('members') && !isLocal) url.searchParams.set('members', getParam('members'));
+  const headers = {
+    ...SIGN_IN_HEADER,
+    ...tenantHeaders(tenants),
+    ...(options.body === undefined ? {} : { 'Content-Type': 'application/json' }),
+  };
   // On Back, browsers would reuse a cached response, which may belong to another tenant.
   const init = { headers, signal: options.signal ?? null, cache: /** @type {const} */ ('no-store') };
   /** @type {Response} */
@@ -91,13 +102,14 @@ export async function apiFetch(path, params = {}, options = {}) {
   try {
     if (options.post || options.body !== undefined || needsPost(path, form))
       response = await fetch(url, { ...init, method: 'POST', body: options.body ?? form });
-    else response = await fetch(form.size ? `${url}?${form}` : url, init);
+    else response = await fetch(form.size ? `${url}${url.search ? '&' : '?'}${form}` : url, init);
   } catch (error) {
     if (options.signal?.aborted) throw error;
     throw new ApiError(0, 'The server cannot be reached');
   }
   const { signal, auxiliary } = options;
-  if (response.ok && signal && !auxiliary) void import('./caveats.js').then((module) => module.trackCaveats(response.headers, signal));
+  const message = response.ok ? '' : errorText(await response.text());
+  if (signal && !auxiliary) void import('./caveats.js').then((module) => module.trackCaveats(response, message, signal));
   if (isPartial(response)) lastPartialReason = response.headers.get('X-Partial-Reason') ?? '';
   if (response.ok) return rejectWebPage(response);
   if (response.status === 401 && signIn && !options.background) {
@@ -105,7 +117,7 @@ export async function apiFetch(path, params = {}, options = {}) {
     options.signal?.throwIfAborted();
     return apiFetch(path, params, options);
   }
-  throw new ApiError(response.status, errorText(await response.text()), Number(response.headers.get('Retry-After')) || 0);
+  throw new ApiError(response.status, message, Number(response.headers.get('Retry-After')) || 0);
 }
 
 /** Throws if a successful response is a web page, as when a proxy redirects to its sign-in page. @param {Response} response */

@@ -1,6 +1,11 @@
 // The caveats of the responses on screen, and their wording.
 
-/** @typedef {{ title: string, detail: string }} Caveat `detail` is the server's message, if the title does not say it all */
+/**
+ * @typedef {object} Caveat
+ * @property {string} title
+ * @property {string} detail The server's message, if the title does not say it all
+ * @property {string} [member] The name of a federation member that is missing
+ */
 
 export const ESTIMATED = 'Numbers are estimated: this time range includes sampled or downsampled spans. Lists show only the stored traces.';
 const LONG_SPANS =
@@ -35,6 +40,14 @@ export function readCaveats(headers) {
   return caveats;
 }
 
+/** @param {string} message The cause of a partial result, or of status 502 @returns {Caveat[]} */
+const missingMembers = (message) =>
+  [...message.matchAll(/\bmember (\S+) cannot be read/g)].map(([, member = '']) => ({
+    title: `The member ${member} is unavailable, so its spans are missing.`,
+    detail: '',
+    member,
+  }));
+
 /**
  * By request. A panel aborts its request when it reloads or closes, so these are the ones on screen.
  * @type {Map<AbortSignal, Caveat[]>}
@@ -50,9 +63,10 @@ export function onCaveats(callback) {
   notify();
 }
 
-/** @param {Headers} headers @param {AbortSignal} signal */
-export function trackCaveats(headers, signal) {
-  const caveats = readCaveats(headers);
+/** @param {Response} response @param {string} errorMessage @param {AbortSignal} signal */
+export function trackCaveats({ ok, status, headers }, errorMessage, signal) {
+  const cause = status === 502 ? errorMessage : (headers.get('X-Partial-Reason') ?? '');
+  const caveats = [...missingMembers(cause), ...(ok ? readCaveats(headers) : [])];
   if (signal.aborted || caveats.length === 0) return;
   const earlier = shown.get(signal);
   shown.set(signal, oncePerTitle([...(earlier ?? []), ...caveats]));

@@ -1,6 +1,6 @@
 // Copies the query behind a chart or table: as LogsQL, as a curl command, or as an alerting rule.
 
-import { apiBase, getParam } from './address.js';
+import { SCOPE_PARAMS, apiBase, getParam } from './address.js';
 import { tenantHeaders } from './api.js';
 import { icon, make } from './dom.js';
 import { environmentFilter } from './environment.js';
@@ -63,9 +63,13 @@ export function curlCommand(query, scope, { path, params = {} } = { path: 'logsq
   const headers = Object.entries(tenantHeaders())
     .map(([name, value]) => ` -H ${shellQuote(`${name}: ${value}`)}`)
     .join('');
-  const dataArguments = Object.entries({ ...params, query, ...(getParam('env') && { extra_filters: environmentFilter() }) }).map(
-    ([name, value]) => ` \\\n  --data-urlencode ${shellQuote(`${name}=${value}`)}`,
-  );
+  const members = getParam('members');
+  const dataArguments = Object.entries({
+    ...params,
+    query,
+    ...(members && { members }),
+    ...(getParam('env') && { extra_filters: environmentFilter() }),
+  }).map(([name, value]) => ` \\\n  --data-urlencode ${shellQuote(`${name}=${value}`)}`);
   return `curl ${shellQuote(`${location.origin}${apiBase()}${path}`)}${headers} -d start=${start} -d end=${end}${dataArguments.join('')}`;
 }
 
@@ -76,7 +80,7 @@ const ENDED_RECENTLY = '_time:7d end_time_unix_nano:>now-5m end_time_unix_nano:<
 export function alertRule(scope) {
   const link = new URL(location.href);
   link.search = new URLSearchParams({ q: scope.typed, tab: 'differs', select: 'failed', range: '30m' }).toString();
-  if (getParam('env')) link.searchParams.set('env', getParam('env'));
+  for (const name of SCOPE_PARAMS) if (getParam(name)) link.searchParams.set(name, getParam(name));
   return `groups:
   - name: traces
     type: vlogs

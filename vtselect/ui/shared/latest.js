@@ -1,7 +1,7 @@
 // The empty state for a time range without data: the time of the latest span, other tenants with spans, or how to send the first one.
 
 import { serverInfo } from './about.js';
-import { setParams } from './address.js';
+import { selectedMembers, selectedTenants, setParams } from './address.js';
 import { fetchJson, queryRows } from './api.js';
 import { make } from './dom.js';
 import { button } from './notice.js';
@@ -44,6 +44,8 @@ const MAX_OFFERED_TENANTS = 10;
 
 /** The hint for a tenant without any spans. @param {AbortSignal} signal */
 async function emptyTenantHint(signal) {
+  if (selectedMembers().length > 0) return make('p', {}, 'The selected members have no spans.');
+  if (selectedTenants().length > 1) return make('p', {}, 'The selected tenants have no spans.');
   const info = await serverInfo();
   const others = await otherTenantsWithSpans(info.tenant, signal);
   if (others.length === 0) return setupInstructions('No spans are stored yet. Configure an application to send them:', info);

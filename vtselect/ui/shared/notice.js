@@ -1,7 +1,8 @@
 // Notices shown instead of a result or above it. Each one tells the user what to do.
 
+import { serverInfo } from './about.js';
 import { ApiError, allowPartial, partialReason } from './api.js';
-import { setParams, getParam } from './address.js';
+import { encodeList, selectedMembers, setParams, getParam } from './address.js';
 import { make, setChildren } from './dom.js';
 import { toIso, currentRange } from './time.js';
 
@@ -71,11 +72,22 @@ export function caveatsNote() {
     const line = ({ title, detail }) =>
       make('p', {}, make('span', { class: title === ESTIMATED ? null : 'warning' }, title), ' ', toSentence(detail));
     onCaveats((caveats) => {
+      const missing = caveats.flatMap(({ member }) => member ?? []);
       note.hidden = caveats.length === 0;
-      setChildren(note, caveats.map(line));
+      setChildren(note, caveats.map(line), missing.length > 0 && otherMembersButton(missing));
     });
   });
   return note;
+}
+
+/** Removes members from the selection. Hidden if none would remain. @param {string[]} missing */
+function otherMembersButton(missing) {
+  const element = make('p', {});
+  void serverInfo().then(({ members }) => {
+    const others = (getParam('members') ? selectedMembers() : members).filter((name) => !missing.includes(name));
+    if (others.length > 0) element.append(button('Query the other members', () => setParams({ members: encodeList(others) })));
+  });
+  return element;
 }
 
 /** A warning above partial results. */

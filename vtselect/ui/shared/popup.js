@@ -45,7 +45,9 @@ export function positionBelow(panel, button) {
 function moveFocus(event, panel) {
   const step = event.key === 'ArrowDown' ? 1 : event.key === 'ArrowUp' ? -1 : 0;
   if (step === 0) return;
-  const choices = /** @type {HTMLElement[]} */ ([...panel.querySelectorAll('button, a, input')]);
+  const choices = /** @type {HTMLElement[]} */ (
+    [...panel.querySelectorAll('button, a, input')].filter((item) => !item.closest('[hidden]'))
+  );
   const index = choices.indexOf(/** @type {HTMLElement} */ (document.activeElement));
   choices[(index + step + choices.length) % choices.length]?.focus();
   event.preventDefault();

@@ -46,7 +46,7 @@ export interface ServerInfo {
   version: string;
   user: string | null;
   rights: string[];
-  /** The current tenant. */
+  /** The current tenant, or the first of several. */
   tenant: string;
   tenants: { id: string; name: string | null }[];
   /** True if the user may also access tenants that are not listed. */
@@ -60,6 +60,10 @@ export interface ServerInfo {
   rejected_requests: RejectedRequests[];
   /** False on a select node, which does not receive spans. */
   accepts_spans: boolean;
+  /** The names of the federation's members. Empty without remote ones. */
+  members: string[];
+  /** True if there is an archive, and the user may copy traces to it. */
+  can_archive: boolean;
   limits: { traces: number; query_seconds: number; query_memory_bytes: number } | null;
   links: LinkTemplate[];
   views: NamedView[];

@@ -10,6 +10,7 @@ import { onTimeZoneChange } from '../shared/settings.js';
 import { table } from '../shared/table.js';
 import { fromMs, formatDateTime, formatZone } from '../shared/time.js';
 import { formatMoney, formatSize as decimalSize } from '../usage/format.js';
+import { memberTable, memberWarnings } from './members.js';
 import { senderTable, senderWarnings } from './senders.js';
 
 /** @typedef {import('../shared/types.js').PageContext} PageContext */
@@ -30,10 +31,12 @@ export function open(root, { signal }) {
   document.title = 'Status';
   const panel = new AsyncPanel(make('div', {}), signal);
   const sendersPanel = new AsyncPanel(make('div', {}), signal);
+  const membersBox = make('div', {});
   const sendersHeading = make('h2', { id: 'senders-title' }, 'Senders');
   setChildren(
     root,
     panel.element,
+    membersBox,
     make('section', { class: 'senders', 'aria-labelledby': sendersHeading.id }, sendersHeading, sendersPanel.element),
   );
   /**
@@ -46,6 +49,8 @@ export function open(root, { signal }) {
   let retention = null;
   /** @type {Status['warnings']} */
   let warningsOfSenders = [];
+  /** @type {import('./types.js').MemberStatus[]} */
+  let members = [];
   /** @type {(() => void) | undefined} */
   let redraw;
   const read = async (/** @type {AbortSignal} */ requestSignal) =>
@@ -54,7 +59,7 @@ export function open(root, { signal }) {
     redraw = undefined;
     await panel.show(read, (status, body) => {
       if (isPoll) spanRate = status.spans_per_second;
-      redraw = () => draw(body, status, retention, spanRate, warningsOfSenders);
+      redraw = () => draw(body, status, retention, spanRate, [...memberWarnings(members), ...warningsOfSenders]);
       redraw();
     });
   };
@@ -62,6 +67,12 @@ export function open(root, { signal }) {
   const fetchRetention = async () => {
     retention = (await fetchJson('retention', {}, { signal }).catch(() => null))?.value ?? null;
     if (retention) redraw?.();
+  };
+  const fetchMembers = async () => {
+    // The status panel reports a failing server or a missing permission.
+    members = (await fetchJson('federation', {}, { signal }).catch(() => null))?.value.members ?? members;
+    setChildren(membersBox, memberTable(members));
+    if (members.length > 0) redraw?.();
   };
   const readSenders = async (/** @type {AbortSignal} */ requestSignal) =>
     /** @type {Senders} */ ((await fetchJson('ui/senders', {}, { signal: requestSignal })).value);
@@ -73,9 +84,11 @@ export function open(root, { signal }) {
     });
   void show(false);
   void fetchRetention();
+  void fetchMembers();
   void showSenders();
   onTimeZoneChange(() => Promise.all([show(false), showSenders()]), signal);
   const timers = [
+    setInterval(() => document.visibilityState === 'visible' && fetchMembers(), STATUS_POLL_MS),
     setInterval(() => document.visibilityState === 'visible' && show(true), STATUS_POLL_MS),
     setInterval(() => document.visibilityState === 'visible' && fetchRetention(), RETENTION_POLL_MS),
     setInterval(() => document.visibilityState === 'visible' && showSenders(), SENDERS_POLL_MS),
@@ -88,12 +101,12 @@ export function open(root, { signal }) {
  * @param {Status} status
  * @param {RetentionOverview | null} retention
  * @param {number | null | undefined} spanRate Spans per second, once they are measured
- * @param {Status['warnings']} warningsOfSenders
+ * @param {Status['warnings']} otherWarnings
  */
-function draw(body, status, retention, spanRate, warningsOfSenders) {
+function draw(body, status, retention, spanRate, otherWarnings) {
   // The status has newer information about object storage.
   const retentionWarnings = (retention?.warnings ?? []).filter(({ runbook }) => runbook !== 'VtBucketFailing');
-  const allWarnings = [...status.warnings, ...retentionWarnings, ...warningsOfSenders];
+  const allWarnings = [...status.warnings, ...retentionWarnings, ...otherWarnings];
   setChildren(
     body,
     make(
@@ -128,7 +141,7 @@ function draw(body, status, retention, spanRate, warningsOfSenders) {
       status.bin && trashFigure(status.bin, status.nodes.length > 1),
       status.nodes.length > 1 && replicaFigure(status),
     ),
-    make('div', { class: 'scroll' }, nodeTable(status.nodes)),
+    status.nodes.length > 0 && make('div', { class: 'scroll' }, nodeTable(status.nodes)),
   );
 }
 

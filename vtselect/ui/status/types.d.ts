@@ -79,3 +79,14 @@ export interface SpanTime {
   start: string;
   is_exact: boolean;
 }
+
+/** One URL in the response of `/select/federation`. */
+export interface MemberStatus {
+  name: string;
+  url: string;
+  role: 'member' | 'archive';
+  is_up: boolean;
+  error: string | null;
+  from: string | null;
+  until: string | null;
+}

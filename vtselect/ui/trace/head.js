@@ -13,6 +13,7 @@ import { popup } from '../shared/popup.js';
 import { copyText, showToast } from '../shared/toast.js';
 import { onTimeZoneChange } from '../shared/settings.js';
 import { formatDateTime, formatZone } from '../shared/time.js';
+import { archiveControl } from './archive.js';
 import { endOf, nameOf, serviceOf } from './outline.js';
 import { linkedTracesButton } from './links.js';
 import { externalLinksFor } from './templates.js';
@@ -29,6 +30,7 @@ export function traceHeader(view, options) {
   const rankLabel = make('span', { class: 'stands' });
   const externalLinks = make('span', { class: 'row' });
   const linked = linkedTracesButton(view, options.linked);
+  const archive = options.fromFile ? null : archiveControl(view.model.trace.traceId, options.signal);
   let baselineKey = '';
   const draw = () => {
     const { trace, root: span, failed, spans } = view.model;
@@ -61,7 +63,7 @@ export function traceHeader(view, options) {
       make('span', { class: 'push' }),
       externalLinks,
       linked,
-      options.fromFile ? null : actions(view),
+      options.fromFile ? null : actions(view, archive),
     );
     // The baseline is fetched again only if the root span changes.
     const key = `${trace.id[span]} ${trace.duration[span]}`;
@@ -93,8 +95,8 @@ export function traceHeader(view, options) {
   return element;
 }
 
-/** @param {TraceView} view */
-function actions(view) {
+/** @param {TraceView} view @param {HTMLElement | null} archive */
+function actions(view, archive) {
   const { traceId } = view.model.trace;
   const compare = make(
     'button',
@@ -134,14 +136,15 @@ function actions(view) {
     button('Copy ID', () => void copyText(traceId, 'the trace ID'), 'act'),
   ];
   const erase = eraseButton(() => ({ trace: traceId }), 'act');
-  return make('span', { class: 'row trace-actions' }, baselineLink, compare, jsonLink(traceId), copyButtons, erase);
+  return make('span', { class: 'row trace-actions' }, baselineLink, compare, jsonLink(traceId), copyButtons, archive, erase);
 }
 
-/** A link cannot send tenant headers, so with a tenant the response is downloaded as a file. @param {string} traceId */
+/** A link cannot send tenant headers, so with selected tenants or members the response is downloaded as a file. @param {string} traceId */
 function jsonLink(traceId) {
   // Adjustments change ids and times, so an import of the file would not recognize the stored spans.
   const path = `jaeger/api/traces/${traceId}?raw=true`;
-  if (!getParam('tenant')) return make('a', { class: 'act', href: `${apiBase()}${path}`, target: '_blank' }, 'JSON');
+  if (!getParam('tenant') && !getParam('members'))
+    return make('a', { class: 'act', href: `${apiBase()}${path}`, target: '_blank' }, 'JSON');
   return button(
     'JSON',
     async () => {

@@ -1,6 +1,7 @@
 // The Usage page: storage usage and cost by service, attribute or tenant. Each row links to a drill-down.
 
-import { getParam, navigate, pagePath, onUrlChange } from '../shared/address.js';
+import { serverInfo } from '../shared/about.js';
+import { getParam, navigate, pagePath, onUrlChange, selectedTenants } from '../shared/address.js';
 import { colorIndex } from '../shared/color.js';
 import { setChildren, icon, make } from '../shared/dom.js';
 import { pluralize } from '../shared/format.js';
@@ -43,7 +44,7 @@ export function open(root, { signal }) {
     make('div', { class: 'tab-line' }),
   ];
   const panel = new AsyncPanel(make('div', {}), signal);
-  setChildren(root, head, choices, conditions, panel.element);
+  setChildren(root, scopeNote(), head, choices, conditions, panel.element);
   bindRowKeys(root, 'a.whole', signal);
   const tenant = getParam('tenant');
   const show = () => {
@@ -69,6 +70,21 @@ export function open(root, { signal }) {
   show();
   onUrlChange(show, signal);
   onTimeZoneChange(show, signal);
+}
+
+/** Says so if the top bar selects more than the report covers. */
+function scopeNote() {
+  const note = make('p', { class: 'note warning', hidden: true });
+  const [first, ...others] = selectedTenants();
+  void serverInfo().then(({ members }) => {
+    setChildren(
+      note,
+      others.length > 0 && `Usage covers one tenant at a time. This is tenant ${first}. `,
+      members.length > 0 && 'Only the storage of this deployment is counted, not that of other members.',
+    );
+    note.hidden = !note.textContent;
+  });
+  return note;
 }
 
 /** @param {UsageQuery} query */
