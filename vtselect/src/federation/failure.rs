@@ -75,7 +75,7 @@ impl MemberFailure {
         let text = String::from_utf8_lossy(&body);
         match status {
             _ if code == Some(ErrorCode::TlsRequired) => Self::TlsRequired,
-            300..400 => Self::Redirect(status),
+            300..=399 => Self::Redirect(status),
             401 => Self::Unauthenticated,
             // A node that lacks the route demands the permission of the parent path, or that of unknown paths.
             403 if text.contains("no permission to select") => Self::NoFederation,

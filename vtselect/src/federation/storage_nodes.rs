@@ -124,11 +124,14 @@ pub(crate) async fn are_members(nodes: &StorageNodesConfig, view: &RemoteCluster
         }
         match find_member(&mut unknown).await {
             Some(_) if view.state().is_none() => return true,
-            Some(addr) => tracing::error!(
-                %addr,
-                "--storageNode mixes storage nodes with a vtselect or vtsingle, which is not queried: move it to \
-                 --federation.config"
-            ),
+            Some(addr) => {
+                view.report_foreign_address();
+                tracing::error!(
+                                %addr,
+                                "--storageNode mixes storage nodes with a vtselect or vtsingle, which is not queried: move it to \
+                                 --federation.config"
+                );
+            }
             None => {}
         }
         if state.is_some() {

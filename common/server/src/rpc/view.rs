@@ -41,6 +41,7 @@ pub struct RemoteClusterView {
     watch_task: AbortHandle,
     cluster_check_task: AbortHandle,
     is_stopped: AtomicBool,
+    has_foreign_address: AtomicBool,
 }
 
 struct RemoteClusterViewInner {
@@ -75,6 +76,7 @@ impl RemoteClusterView {
             watch_task,
             cluster_check_task,
             is_stopped: AtomicBool::new(false),
+            has_foreign_address: AtomicBool::new(false),
         })
     }
 
@@ -83,6 +85,11 @@ impl RemoteClusterView {
         self.is_stopped.store(true, Ordering::Relaxed);
         self.watch_task.abort();
         self.cluster_check_task.abort();
+    }
+
+    /// Records that a configured address is the query node of some deployment, which this view does not read.
+    pub fn report_foreign_address(&self) {
+        self.has_foreign_address.store(true, Ordering::Relaxed);
     }
 
     pub fn is_stopped(&self) -> bool {
@@ -131,7 +138,7 @@ impl ClusterView for RemoteClusterView {
     }
 
     fn omits_other_clusters(&self) -> bool {
-        self.shared.omits_other_clusters.load(Ordering::Relaxed)
+        self.shared.omits_other_clusters.load(Ordering::Relaxed) || self.has_foreign_address.load(Ordering::Relaxed)
     }
 
     fn refresh(&self, version: u64) {
