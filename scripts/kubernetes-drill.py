@@ -328,7 +328,7 @@ def back_up_under_load(release: Installation) -> None:
 
 
 def restore_in_place(release: Installation, url: str) -> None:
-    """The three steps in docs/operate/kubernetes.md, and the first backup after them."""
+    """The steps in docs/operate/kubernetes-restore.md, and the first backup after them."""
     selector = f"--selector=app.kubernetes.io/instance={RELEASE},app.kubernetes.io/name={release.options.chart}"
     run(*release.kubectl, "delete", "statefulset,deployment,pvc", selector, "--cascade=foreground", release.timeout)
     release.apply({"backup": {"restoreFrom": f"{url}/latest"}})

@@ -9,13 +9,18 @@ import yaml
 from rendered import HELM, find, template
 
 Json = dict[str, Any]
-GUIDE = HELM.parents[1] / "docs/operate/kubernetes.md"
+DOCS = HELM.parents[1] / "docs"
+PAGE_BY_HEADING = {
+    "Monitoring": "operate/kubernetes.md",
+    "Test a restore": "operate/kubernetes-restore.md",
+    "Job pods": "reference/charts.md",
+}
 BACKUPS = "--set=backup.url=s3://ours/vt,auth.operatorSecretName=our-token"
 
 
 def guide_values(heading: str, chart: str) -> Json:
     """The first YAML block after a heading. For vt-single, `server` replaces the components."""
-    section = GUIDE.read_text().partition(f"\n## {heading}\n")[2]
+    section = (DOCS / PAGE_BY_HEADING[heading]).read_text().partition(f"\n## {heading}\n")[2]
     values = yaml.safe_load(re.findall(r"```yaml\n(.*?)```", section, re.DOTALL)[0])
     if chart == "vt-single":
         return {"server" if key.startswith("vt") else key: value for key, value in values.items()}
@@ -66,7 +71,7 @@ def test_every_job_pod_gets_the_resources_labels_and_annotations(chart: str, cou
 @pytest.mark.parametrize("chart, original", [("vt-cluster", "cluster-everything.yaml"), ("vt-single", "single-everything.yaml")])
 def test_a_restore_test_shares_no_address_with_the_original(chart: str, original: str) -> None:
     assert of_kinds(template(chart, original), "Ingress")
-    objects = template(chart, original, "--namespace=restored", *as_flags(guide_values("Restore", chart)))
+    objects = template(chart, original, "--namespace=restored", *as_flags(guide_values("Test a restore", chart)))
     assert {o["metadata"]["namespace"] for o in objects} == {"restored"}
     assert not of_kinds(objects, "Ingress", "HTTPRoute", "CronJob", "PrometheusRule")
     assert "--storage.restoreFrom=" in str(objects) and ".tracing.svc" not in str(objects)

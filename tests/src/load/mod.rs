@@ -125,7 +125,7 @@ impl Workload {
     }
 
     /// Allows rebalancing from now on. A request that is retried on another insert node during rebalancing may be
-    /// stored under both placements and counted twice (`docs/ingest/sending.md`, limits).
+    /// stored under both placements and counted twice (`docs/reference/known-limits.md`).
     pub fn expect_rebalancing(&self) {
         self.placement_changes.store(true, Ordering::SeqCst);
     }

@@ -142,7 +142,7 @@ fn a_cluster_grows_and_shrinks_and_is_restarted() {
     let layout: ClusterLayout = fast_rebalancing_layout();
     let mut cluster = layout.clone().start();
     let load = under_load::load(62);
-    let manual = ManualPage::open("operate/cluster.md");
+    let manual = ManualPage::open("operate/scaling.md");
     under_load::preload(&cluster, &load, 200);
     under_load::run(&mut cluster, &load, |cluster| {
         load.expect_rebalancing();
@@ -164,7 +164,8 @@ fn a_cluster_grows_and_shrinks_and_is_restarted() {
         for node in 0..cluster.storage.len() {
             operator(cluster, node).run_on_server_host(&mut cluster.storage[node], &restart);
         }
-        operator(cluster, 0).run(&manual.commands("Cluster-wide settings").concat());
+        let installation = ManualPage::open("operate/cluster.md");
+        operator(cluster, 0).run(&installation.commands("Cluster-wide settings").concat());
         let monitoring = ManualPage::open("operate/monitoring.md");
         operator(cluster, 0).run(&monitoring.commands("Check the cluster").concat());
     });
