@@ -37,7 +37,7 @@ def compose(template: str, *parts: Expression | str | float) -> Expression:
 
 
 class SeriesScope(enum.Enum):
-    """The series that a selector may match. See "When traffic stops" in docs/query/span-metrics.md."""
+    """The series that a selector may match. See "When traffic stops" in docs/reference/span-metrics.md."""
 
     ALL = enum.auto()
     # No attribute labels, and no series that starts late.
