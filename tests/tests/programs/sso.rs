@@ -395,8 +395,10 @@ fn a_select_node_completes_a_login_started_on_another() {
 
 #[tokio::test]
 async fn the_sso_examples_in_the_docs_are_valid() {
-    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/security/sso.md")).unwrap();
-    let blocks = page.split("```toml\n").skip(1);
+    let read =
+        |name: &str| fs::read_to_string(format!("{}/../docs/security/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    let pages = ["sso.md", "sso-clients.md"].map(read).concat();
+    let blocks = pages.split("```toml\n").skip(1);
     let examples: Vec<&str> = blocks.filter_map(|rest| rest.split("```").next()).collect();
     assert!(examples.len() > 3);
     let dir = tempfile::tempdir().unwrap();
