@@ -286,21 +286,85 @@ fn paths_to_distant_modules_are_absolute() {
 
 #[test]
 fn every_metric_has_a_description() {
-    let name = regex(r#""(vt_[a-z0-9_]+)"(?:\s*[,:]\s*(?:Unit::\w+,\s*)?"[^"]* [^"]*"(\s*=>)?)?"#);
+    let name = regex(r#""(vt_[a-z0-9_]+)""#);
     let mut named = BTreeMap::new();
-    let mut explained = BTreeSet::new();
     for (path, code) in production_files() {
         for found in name.captures_iter(&code) {
-            // A string after the name is its description, unless `=>` follows, which makes it a label name.
-            let explains = found[0].matches('"').count() > 2 && found.get(2).is_none();
-            explained.extend(explains.then(|| found[1].to_owned()));
             named.insert(found[1].to_owned(), path.clone());
         }
     }
+    let described = described_metrics();
     let cookies = ["vt_session", "vt_prompt_login"];
-    named.retain(|name, _| !explained.contains(name) && !cookies.contains(&name.as_str()));
+    named.retain(|name, _| !described.contains_key(name) && !cookies.contains(&name.as_str()));
     let violation = |(name, path)| format!("{path}: {name} is described nowhere, see metrics::describe_counter!");
     assert_no_violations(named.into_iter().map(violation));
+}
+
+#[test]
+fn the_metrics_reference_lists_every_metric() {
+    const PATH: &str = "docs/reference/metrics.md";
+    const TABLE_HEAD: &str = "| Metric | Type | Description |\n|---|---|---|\n";
+    let page = read(PATH).expect("the metrics reference");
+    let (introduction, _) = page.split_once(TABLE_HEAD).expect("the table of metrics");
+    let metrics = described_metrics();
+    let rows: Vec<String> = metrics.iter().map(|(name, metric)| metric.table_row(name)).collect();
+    let expected = format!("{introduction}{TABLE_HEAD}{}", rows.concat());
+    if std::env::var_os("UPDATE_METRICS").is_some() {
+        std::fs::write(root().join(PATH), expected).expect("a writable page");
+    } else {
+        assert_eq!(
+            page, expected,
+            "run: UPDATE_METRICS=1 cargo test --workspace --test tidy"
+        );
+    }
+}
+
+struct MetricDescription {
+    kind: String,
+    /// The content of a string literal, with its escapes.
+    help: String,
+}
+
+impl MetricDescription {
+    fn table_row(&self, name: &str) -> String {
+        let lines: Vec<&str> = self.help.split("\\\n").map(str::trim_start).collect();
+        let mut help = lines.concat().replace("\\\"", "\"");
+        for markup in ['|', '*', '<'] {
+            help = help.replace(markup, &format!("\\{markup}"));
+        }
+        format!("| `{name}` | {} | {help} |\n", self.kind)
+    }
+}
+
+/// Returns the metrics by name. It reads the sources, because a process exports only those of the features in use.
+fn described_metrics() -> BTreeMap<String, MetricDescription> {
+    // A string after the name is its description, unless `=>` follows, which makes it a label name.
+    let in_arguments = regex(concat!(
+        r#"(?:describe_(?P<kind>[a-z]+)!\(\s*)?"(?P<name>(?:vt|process)_[a-z0-9_]+)"\s*[,:]\s*"#,
+        r#"(?:Unit::\w+,\s*)?"(?P<help>[^" ]* (?s:[^"\\]|\\.)*)"(?P<label>\s*=>)?"#,
+    ));
+    let with_type = regex(r#""(?P<name>process_\w+)",\s*"(?P<kind>counter|gauge)",\s*"(?P<help>[^"]+)""#);
+    let in_text_format = regex(r"# HELP (?P<name>\w+) (?P<help>[^\\]+)\\n\\\s*# TYPE \w+ (?P<kind>\w+)");
+    let patterns = [in_arguments, with_type, in_text_format];
+    let mut metrics = BTreeMap::new();
+    for (_, code) in production_files() {
+        let candidates = patterns.iter().flat_map(|pattern| pattern.captures_iter(&code));
+        for found in candidates.filter(|found| found.name("label").is_none()) {
+            let name = found["name"].to_owned();
+            // Metrics that are described in a table follow the naming convention of Prometheus.
+            let kind = match found.name("kind") {
+                Some(kind) => kind.as_str(),
+                None if name.ends_with("_total") => "counter",
+                None => "gauge",
+            };
+            let description = MetricDescription {
+                kind: kind.to_owned(),
+                help: found["help"].to_owned(),
+            };
+            metrics.insert(name, description);
+        }
+    }
+    metrics
 }
 
 /// True if the package called `name` may have this dependency. A package's name starts with its top-level folder.
