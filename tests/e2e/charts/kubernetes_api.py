@@ -122,8 +122,8 @@ class Api:
             def answer(self):
                 length = int(self.headers.get("content-length", 0))
                 body = self.rfile.read(length)
-        # The options of a deletion do not matter here.
-        body = b"" if self.command == "DELETE" else body
+                # The options of a deletion do not matter here.
+                body = b"" if self.command == "DELETE" else body
                 body = secret(body) if body.startswith(b"k8s\0") else json.loads(body or b"null")
                 url = urllib.parse.urlsplit(self.path)
                 query = dict(urllib.parse.parse_qsl(url.query))
