@@ -458,7 +458,10 @@ groups:
           summary: "The background job {{ $labels.name }} of {{ $labels.instance }} keeps failing. Check its log."
           runbook: docs/runbooks.md#vtbackgroundjobfailing
       - alert: VtRemoteWriteFailing
-        expr: increase(vt_remote_write_errors_total[10m]) > 0
+        expr: >-
+          increase(vt_remote_write_errors_total[10m]) > 0
+          or increase(vt_remote_write_dropped_requests_total[10m]) > 0
+          or sum without (outcome) (increase(vt_remote_write_requests_total{outcome="failed"}[10m])) > 0
         for: 30m
         labels: {severity: warning}
         annotations:

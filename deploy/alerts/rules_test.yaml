@@ -610,6 +610,9 @@ tests:
       - {series: 'vt_background_job_failing{job="vt",instance="s1",name="rollups"}', values: '1x40'}
       - {series: 'vt_remote_write_errors_total{job="vt",instance="s1"}', values: '0+1x40'}
       - {series: 'vt_remote_write_errors_total{job="vt",instance="s2"}', values: '0x34 1x5'}
+      - {series: 'vt_remote_write_requests_total{job="vt",instance="s2",outcome="taken"}', values: '0+1x40'}
+      - {series: 'vt_remote_write_requests_total{job="vt",instance="s3",outcome="failed"}', values: '0+1x40'}
+      - {series: 'vt_remote_write_dropped_requests_total{job="vt",instance="s4"}', values: '0+1x40'}
       - {series: 'vt_unused_clusters{job="vt",instance="s1"}', values: '1x40'}
       - {series: 'vt_insert_requests_lost_total{job="vt",instance="s1",reason="too large"}', values: '0x34 1x5'}
       - {series: 'vt_insert_requests_lost_total{job="vt",instance="s1",reason="malformed"}', values: '3x40'}
@@ -648,6 +651,14 @@ tests:
           - exp_labels: {severity: warning, job: vt, instance: s1}
             exp_annotations:
               summary: "s1 cannot compute or send span metrics. Check its log."
+              runbook: docs/runbooks.md#vtremotewritefailing
+          - exp_labels: {severity: warning, job: vt, instance: s3}
+            exp_annotations:
+              summary: "s3 cannot compute or send span metrics. Check its log."
+              runbook: docs/runbooks.md#vtremotewritefailing
+          - exp_labels: {severity: warning, job: vt, instance: s4}
+            exp_annotations:
+              summary: "s4 cannot compute or send span metrics. Check its log."
               runbook: docs/runbooks.md#vtremotewritefailing
       - eval_time: 40m
         alertname: VtSeveralClusters
