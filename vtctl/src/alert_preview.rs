@@ -81,6 +81,7 @@ struct PreviewTotals {
     other: u64,
     steps: u64,
     failed_steps: u64,
+    warning: Option<String>,
 }
 
 /// Returns the response of the first reachable node.
@@ -156,6 +157,9 @@ impl AlertPreview {
                 "Alerts: {} critical, {} other. Evaluations: {}.",
                 totals.critical, totals.other, totals.steps
             )?;
+            if let Some(warning) = &totals.warning {
+                writeln!(out, "Warning: {warning}.")?;
+            }
         }
         Ok(())
     }

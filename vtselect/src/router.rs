@@ -292,6 +292,8 @@ fn with_query_layers(router: Router, runner: &QueryRunner) -> Router {
 }
 
 #[cfg(test)]
+mod findings_rounds_tests;
+#[cfg(test)]
 mod large_response_tests;
 #[cfg(test)]
 mod limit_caveat_tests;

@@ -178,6 +178,7 @@ fn vtctl_previews_alerts_with_other_settings_and_without_an_alertmanager() {
         ("--notifier.allFindings=true", 0, "0 critical, 1 other"),
         ("--end=now-6m", 0, "0 critical, 0 other"),
         ("--tenant=7:0", 0, "0 critical, 0 other"),
+        ("--tenant=7:0", 0, "tenant 7:0 has no spans"),
         ("--notifier.criticalPercent=101", 2, ""),
     ] {
         let finished = vtctl(&[addr.as_str(), "preview-alerts", "--start=now-10m", flag], &[]);

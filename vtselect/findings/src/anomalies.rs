@@ -1,11 +1,12 @@
 //! Entry point of anomaly detection. Runs the individual checks in order, cheap scans first.
 
 use super::call_counts::{CallsByParent, select_growing_operations};
-use super::call_graph::find_call_graph_anomalies;
+use super::call_graph::{TraceSelection, find_call_graph_anomalies, select_traces};
 use super::callees::scan_callees;
 use super::change_point::is_sufficient_baseline;
+use super::concurrent_reads::{BackgroundRead, read_each};
 use super::correlations::ComparedFields;
-use super::details::{add_host, resolve_suspected_peer};
+use super::details::{add_host, resolve_suspected_peers};
 use super::detector::{AnomalyCandidate, AnomalyDetector, MAX_EXAMPLES, required_evidence_for};
 use super::example_traces::ExampleTraces;
 use super::grouping::{ServiceAnomaly, group_into_incidents};
@@ -15,7 +16,7 @@ use super::minor_slowdowns::{discard_minor_slowdowns, is_minor};
 use super::operation_scan::{merge_rare_names, scan_operations};
 use super::operation_sketches::read_operation_sketches;
 use super::queue_waits::{late_consumer_filter, read_queue_waits};
-use super::reader::{AnalysisReader, count, group_number, id_filter};
+use super::reader::{AnalysisReader, TraceSearchHit, count, group_number, id_filter};
 use super::root_cause::find_root_causes;
 use super::silence::find_silence;
 use super::span_sample::{SpanSample, SpanVolume};
@@ -131,6 +132,22 @@ fn detect_with_sample(
     } else {
         volume.sample(MAX_NOTIFICATION_WINDOW_SPANS)
     };
+    let is_detailed = matches!(depth, DetectionDepth::Full | DetectionDepth::Notification);
+    let needs_waits = is_detailed
+        && all_series
+            .iter()
+            .any(|series| series.operation.kind == SpanKind::CONSUMER);
+    // These two depend on no other check.
+    let trace_selection = BackgroundRead::new(reader, |reader| select_traces(reader, &volume));
+    let reader = &trace_selection.alongside(reader);
+    let queue_waits = BackgroundRead::new(reader, |reader| {
+        if needs_waits {
+            read_queue_waits(&sample.restrict(reader), minutes)
+        } else {
+            Ok(None)
+        }
+    });
+    let reader = &queue_waits.alongside(reader);
     let sampled_reader = sample.restrict(reader);
     let mut search = AnomalySearch {
         reader,
@@ -145,16 +162,19 @@ fn detect_with_sample(
         weights: OperationWeights::read(&sampled_reader, minutes.full_range(), minutes, &SpanFilter::All)?.into(),
     };
     search.check_silence(&all_series)?;
-    let is_detailed = matches!(depth, DetectionDepth::Full | DetectionDepth::Notification);
     let needs_causes = depth != DetectionDepth::Notification || search.has_ongoing_anomaly(&all_series);
-    let call_graph_unavailable = needs_causes && !search.check_call_graph(&volume)?;
     let sampled_series = if is_detailed && needs_causes {
         search.read_sampled_series(&all_series, minutes)?
     } else {
         Vec::new()
     };
     search.check_operations(&all_series, &sampled_series)?;
-    let waits_unavailable = is_detailed && !search.check_queue_waits(&all_series)?;
+    let waits = queue_waits.finish()?;
+    let waits_unavailable = needs_waits && waits.is_none();
+    if let Some(waits) = waits {
+        let selection_factor = all_series.len().div_ceil(waits.len().max(1));
+        search.detect_in_sample(&waits, AnomalySymptom::Waiting, selection_factor)?;
+    }
     search.detect_coincident(&all_series, &PER_SPAN_SYMPTOMS, SeriesSource::AllSpans)?;
     let mut is_sampled = is_detailed && !sample.is_complete();
     if depth == DetectionDepth::Full {
@@ -167,6 +187,7 @@ fn detect_with_sample(
         search.weights = OperationWeights::read(reader, steps.full_range(), steps, &SpanFilter::All)?.into();
         search.detect_confirmed(&all_series, &PER_SPAN_SYMPTOMS, 1, SeriesSource::AllSpans)?;
     }
+    let call_graph_unavailable = needs_causes && !search.check_call_graph(&volume, &trace_selection)?;
     let (evaluated_operations, skipped_operations) = count_coverage(&all_series, report_range);
     let first = |series: &OperationSeries| series.cells.iter().map(|cell| series.steps.start(cell.step)).min();
     let (findings, omitted) = search.into_findings(depth)?;
@@ -300,20 +321,20 @@ impl AnomalySearch<'_> {
 
     /// Checks the call graph. Returns false if its traces do not fit into memory, or a storage node of an earlier
     /// release cannot derive their peers.
-    fn check_call_graph(&mut self, volume: &SpanVolume) -> Result<bool, QueryError> {
-        let found = find_call_graph_anomalies(self.reader, volume, MAX_EXAMPLES);
+    fn check_call_graph(
+        &mut self,
+        volume: &SpanVolume,
+        selection: &BackgroundRead<'_, TraceSelection>,
+    ) -> Result<bool, QueryError> {
+        let found = selection
+            .finish()
+            .and_then(|selection| find_call_graph_anomalies(self.reader, volume, selection, MAX_EXAMPLES));
         let Some(mut found) = self.reader.optional_check("calls between services", found)? else {
             return Ok(false);
         };
         found.retain(|candidate| candidate.during.end >= self.report_range.start);
-        for candidate in found {
-            let is_in_scope = self.reader.filter == SpanFilter::All || {
-                let population = candidate.population.clone();
-                let groups = self
-                    .reader
-                    .aggregate(candidate.during, population, Vec::new(), vec![count(None)])?;
-                group_number(&groups, 0, 0) > 0.0
-            };
+        let in_scope = read_each(self.reader, &found, matches_filter)?;
+        for (candidate, is_in_scope) in found.into_iter().zip(in_scope) {
             let examples = candidate.examples.iter().take(TRACES_PER_SERVICE);
             self.traces_to_load.extend(examples.map(|example| example.trace));
             self.service_anomalies.push(ServiceAnomaly { candidate, is_in_scope });
@@ -400,8 +421,9 @@ impl AnomalySearch<'_> {
         found.truncate(MAX_CANDIDATES_PER_CHECK);
         // An anomaly of one name also shows in all names together, which then counts as the duplicate.
         found.sort_by_key(|candidate| candidate.finding.operation.name.is_none());
-        for mut candidate in found {
-            if self.is_new(&candidate) && self.find_examples(&mut candidate)? {
+        let examples = read_each(self.reader, &found, search_examples)?;
+        for (mut candidate, examples) in found.into_iter().zip(examples) {
+            if self.is_new(&candidate) && self.add_examples(&mut candidate, examples) {
                 self.candidates.push(candidate);
             }
         }
@@ -412,42 +434,17 @@ impl AnomalySearch<'_> {
         !self.candidates.iter().any(|known| known.is_duplicate_of(candidate))
     }
 
-    /// Finds example spans for a candidate. Returns false if the affected spans turn out to come from too few traces.
-    fn find_examples(&mut self, candidate: &mut AnomalyCandidate) -> Result<bool, QueryError> {
-        let (affected, limit) = match (candidate.affected_filter(), candidate.finding.symptom) {
-            (Some(affected), _) => (affected, TRACES_PER_CANDIDATE),
-            (None, AnomalySymptom::Waiting) => (late_consumer_filter(candidate), MAX_EXAMPLES),
-            (None, _) => return Ok(true),
-        };
-        let filter = candidate.population.clone().and(affected);
-        let found = self
-            .reader
-            .search(candidate.during, filter, TraceOrder::Newest, limit)?;
-        let are_few = candidate.affected_filter().is_some() && found.len() < limit;
+    /// Adds example spans to a candidate. Returns false if the affected spans turn out to come from too few traces.
+    fn add_examples(&mut self, candidate: &mut AnomalyCandidate, found: Vec<TraceSearchHit>) -> bool {
+        let are_few = candidate.affected_filter().is_some() && found.len() < TRACES_PER_CANDIDATE;
         if are_few && candidate.change.evidence_for_events(found.len() as f64) < candidate.required_evidence {
-            return Ok(false);
+            return false;
         }
         let small = found.iter().filter(|found| found.span_count <= MAX_SPANS_PER_TRACE);
         self.traces_to_load
             .extend(small.take(TRACES_PER_CANDIDATE).map(|found| found.example.trace));
         candidate.examples = found.into_iter().map(|found| found.example).collect();
-        Ok(true)
-    }
-
-    /// Checks queue waits. Returns false if there are consumers but storage cannot report their waits.
-    fn check_queue_waits(&mut self, all_series: &[OperationSeries]) -> Result<bool, QueryError> {
-        let Some(consumer) = all_series.iter().find(|c| c.operation.kind == SpanKind::CONSUMER) else {
-            return Ok(true);
-        };
-        let Some(waits) = read_queue_waits(self.sampled_reader, consumer.steps)? else {
-            return Ok(false);
-        };
-        self.detect_in_sample(
-            &waits,
-            AnomalySymptom::Waiting,
-            all_series.len().div_ceil(waits.len().max(1)),
-        )?;
-        Ok(true)
+        true
     }
 
     fn check_subgroups(&mut self, sampled_series: &[OperationSeries], mean_weight: f64) -> Result<(), QueryError> {
@@ -457,8 +454,11 @@ impl AnomalySearch<'_> {
     }
 
     fn check_call_counts(&mut self, all_series: &[OperationSeries]) -> Result<(), QueryError> {
-        for series in select_growing_operations(all_series, &self.candidates, self.strongest_onset()) {
-            let callers = CallsByParent::read(self.sampled_reader, series)?;
+        let growing = select_growing_operations(all_series, &self.candidates, self.strongest_onset());
+        let all_callers = read_each(self.sampled_reader, &growing, |reader, series| {
+            CallsByParent::read(reader, series)
+        })?;
+        for callers in all_callers {
             let known_count = self.candidates.len();
             self.detect_in_sample(
                 std::slice::from_ref(&callers.series),
@@ -486,23 +486,26 @@ impl AnomalySearch<'_> {
         };
         let traces = ExampleTraces::new(&spans);
         let mut causes = find_root_causes(std::mem::take(&mut self.candidates), &traces)?;
-        for cause in &mut causes {
-            resolve_suspected_peer(&unfiltered, cause)?;
-        }
+        resolve_suspected_peers(&unfiltered, &mut causes)?;
         causes.append(&mut self.silences);
         let mut service_anomalies = std::mem::take(&mut self.service_anomalies);
         for anomaly in &mut service_anomalies {
             add_host(&mut anomaly.candidate, &traces);
         }
-        let causes = group_into_incidents(causes, service_anomalies, &traces)?;
+        let mut causes = group_into_incidents(causes, service_anomalies, &traces)?;
         let omitted = self.omitted + causes.len().saturating_sub(MAX_REPORTED_FINDINGS);
         let measurer = IncidentMeasurer {
             reader: self.reader,
             sample: self.sample,
         };
+        causes.truncate(MAX_REPORTED_FINDINGS);
+        for (rank, cause) in causes.iter_mut().enumerate() {
+            if let Some(fields) = compared_fields(rank, depth) {
+                measurer.correlate(cause, fields)?;
+            }
+        }
         let mut findings = Vec::new();
-        for (rank, mut cause) in causes.into_iter().take(MAX_REPORTED_FINDINGS).enumerate() {
-            measurer.measure(&mut cause, compared_fields(rank, depth))?;
+        for mut cause in measurer.measure_all(&causes)? {
             cause.finding.summary = summarize(&cause);
             cause.finding.evidence.truncate(MAX_EVIDENCE);
             cause.finding.impacted_callers.truncate(MAX_IMPACTED_CALLERS);
@@ -510,6 +513,30 @@ impl AnomalySearch<'_> {
         }
         Ok((findings, omitted))
     }
+}
+
+/// True if any span of a candidate matches the reader's filter.
+fn matches_filter(reader: &AnalysisReader<'_>, candidate: &AnomalyCandidate) -> Result<bool, QueryError> {
+    if reader.filter == SpanFilter::All {
+        return Ok(true);
+    }
+    let population = candidate.population.clone();
+    let groups = reader.aggregate(candidate.during, population, Vec::new(), vec![count(None)])?;
+    Ok(group_number(&groups, 0, 0) > 0.0)
+}
+
+/// Returns the newest traces with an affected span, if a filter can select those.
+fn search_examples(
+    reader: &AnalysisReader<'_>,
+    candidate: &AnomalyCandidate,
+) -> Result<Vec<TraceSearchHit>, QueryError> {
+    let (affected, limit) = match (candidate.affected_filter(), candidate.finding.symptom) {
+        (Some(affected), _) => (affected, TRACES_PER_CANDIDATE),
+        (None, AnomalySymptom::Waiting) => (late_consumer_filter(candidate), MAX_EXAMPLES),
+        (None, _) => return Ok(Vec::new()),
+    };
+    let filter = candidate.population.clone().and(affected);
+    reader.search(candidate.during, filter, TraceOrder::Newest, limit)
 }
 
 /// Returns the fields in which correlated values are searched for the incident at this rank.

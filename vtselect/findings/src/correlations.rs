@@ -2,6 +2,7 @@
 //! spans do not.
 
 use super::change_point::Proportion;
+use super::concurrent_reads::read_each;
 use super::detector::AnomalyCandidate;
 use super::finding::{is_span_attribute, may_be_cause, version_column};
 use super::frequent_fields::count_values;
@@ -127,15 +128,18 @@ pub(super) fn find_trace_correlations(
         let traces = candidate.examples.iter().map(|example| example.trace);
         id_filter(SpanField::TraceId, traces)
     });
-    let sample = |range, filter| sample_traces(reader, range, population.clone().and(filter), COMPARED_TRACES);
-    let affected = sample(candidate.during, selection.clone())?;
     let lookback_start = UnixNanos(candidate.during.start.0.saturating_sub(LOOKBACK_NANOS));
     let lookback = TimeRange::new(lookback_start, candidate.before.end);
-    let others = [
-        sample(candidate.during, !selection)?,
-        sample(lookback, SpanFilter::All)?,
+    let sides = [
+        (candidate.during, selection.clone()),
+        (candidate.during, !selection),
+        (lookback, SpanFilter::All),
     ];
-    let [concurrent, earlier] = compare_traces(reader, affected, others)?;
+    let samples = read_each(reader, &sides, |reader, (range, filter)| {
+        sample_traces(reader, *range, population.clone().and(filter.clone()), COMPARED_TRACES)
+    })?;
+    let [affected, unaffected, before]: [_; 3] = samples.try_into().map_err(|_| QueryError::unexpected())?;
+    let [concurrent, earlier] = compare_traces(reader, affected, [unaffected, before])?;
     // Resources change with every deployment anywhere in the system, so the past says little about them.
     let earlier = earlier
         .into_iter()

@@ -1,5 +1,6 @@
 //! Adds to an anomaly what its example spans have in common: the peer, the error, the statement and the host.
 
+use super::concurrent_reads::read_each;
 use super::detector::AnomalyCandidate;
 use super::example_traces::ExampleTraces;
 use super::reader::{AnalysisReader, failed, id_filter};
@@ -97,24 +98,34 @@ fn explained_error<'s>(span: &'s Span, traces: &ExampleTraces<'s>) -> Option<Str
     exception.or_else(|| derived::error(span))
 }
 
-/// Replaces an address that is suspected with the service that used to answer at it. A service that is down records no
+/// Replaces each address that is suspected with the service that used to answer at it. A service that is down records no
 /// spans, so the affected traces do not name it.
-pub(super) fn resolve_suspected_peer(
+pub(super) fn resolve_suspected_peers(
     reader: &AnalysisReader<'_>,
-    candidate: &mut AnomalyCandidate,
+    candidates: &mut [AnomalyCandidate],
 ) -> Result<(), QueryError> {
-    let finding = &mut candidate.finding;
+    let callees = read_each(reader, candidates, find_suspected_callee)?;
+    for (candidate, callee) in candidates.iter_mut().zip(callees) {
+        if let Some(callee) = callee {
+            candidate.finding.suspect = callee.service_name().into();
+        }
+    }
+    Ok(())
+}
+
+fn find_suspected_callee(
+    reader: &AnalysisReader<'_>,
+    candidate: &AnomalyCandidate,
+) -> Result<Option<Span>, QueryError> {
+    let finding = &candidate.finding;
     let is_address = finding.operation.kind == SpanKind::CLIENT && finding.statement.is_none();
     if !is_address || finding.peer.as_deref() != Some(&finding.suspect) {
-        return Ok(());
+        return Ok(None);
     }
     // The step before the onset may already be affected.
     let end = finding.since.saturating_sub(Duration::from_secs(60));
     let range = TimeRange::new(end.saturating_sub(EARLIER_PERIOD), end);
-    if let Some(callee) = find_earlier_callee(reader, &finding.operation, &finding.suspect, range)? {
-        finding.suspect = callee.service_name().into();
-    }
-    Ok(())
+    find_earlier_callee(reader, &finding.operation, &finding.suspect, range)
 }
 
 /// Returns a span of the service that answered the last successful calls to `peer` in `range`.

@@ -181,7 +181,7 @@ mod tests {
                 _ => evaluate_plan(&plan, &spans, &context),
             };
             let reader = AnalysisReader {
-                execute: &execute,
+                executor: &execute,
                 context: &context,
                 tenant: TenantId::default(),
                 filter: SpanFilter::All,
@@ -213,7 +213,7 @@ mod tests {
         let spans: Vec<Span> = (0..2_000).map(span).collect();
         let context = QueryContext::unlimited();
         let reader = AnalysisReader {
-            execute: &|plan: QueryPlan| evaluate_plan(&plan, &spans, &context),
+            executor: &|plan: QueryPlan| evaluate_plan(&plan, &spans, &context),
             context: &context,
             tenant: TenantId::default(),
             filter: SpanFilter::All,

@@ -1,6 +1,7 @@
 //! Reads the values that are only worth their cost for reported incidents: exact durations, correlated values, and the
 //! numbers of the one statement, peer or route that is affected.
 
+use super::concurrent_reads::{BackgroundRead, read_each};
 use super::correlations::{ComparedFields, find_correlations, find_trace_correlations};
 use super::detector::{AnomalyCandidate, MAX_EXAMPLES, affected_quantile};
 use super::reader::{AnalysisReader, count, field_function, group_number};
@@ -10,7 +11,7 @@ use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::derived::DerivedField;
 use common_plan::query::states::State;
-use common_plan::query::{FunctionKind, SpanField, SpanFilter};
+use common_plan::query::{AggregateGroups, FunctionKind, SpanField, SpanFilter};
 
 /// The sample is used if it has this many affected spans, and otherwise all spans are.
 const MIN_SAMPLED_AFFECTED_SPANS: f64 = 50.0;
@@ -22,58 +23,87 @@ pub(super) struct IncidentMeasurer<'a> {
     pub(super) sample: &'a SpanSample,
 }
 
-impl IncidentMeasurer<'_> {
-    pub(super) fn measure(
-        &self,
-        incident: &mut AnomalyCandidate,
-        fields: Option<ComparedFields>,
-    ) -> Result<(), QueryError> {
-        let sampled = self.sample.restrict(self.reader);
-        let unfiltered = self.reader.unfiltered();
-        let weight = self.sample.weight_in(incident.during);
-        let is_in_sample = incident.finding.affected.hits / weight >= MIN_SAMPLED_AFFECTED_SPANS;
-        let (reader, weight) = match incident.finding.symptom {
-            AnomalySymptom::Failing | AnomalySymptom::Slower if is_in_sample => (&sampled, weight),
-            AnomalySymptom::Failing | AnomalySymptom::Slower | AnomalySymptom::Waiting => (self.reader, 1.0),
-            AnomalySymptom::Unconsumed | AnomalySymptom::Unreported | AnomalySymptom::NoSpans => return Ok(()),
-            // Neither a caller that repeats calls nor an anomaly of the call graph need match the query's filter.
-            _ => (&unfiltered, 1.0),
+/// Reads the durations during an incident and before it. Reads nothing unless the incident is a slowdown.
+type DurationsRead<'a> = BackgroundRead<'a, Vec<AggregateGroups>>;
+
+impl<'a> IncidentMeasurer<'a> {
+    /// Comparing all fields needs much memory, so this handles one incident at a time.
+    pub(super) fn correlate(&self, incident: &mut AnomalyCandidate, fields: ComparedFields) -> Result<(), QueryError> {
+        let Some((reader, _)) = self.reader_for(incident) else {
+            return Ok(());
         };
-        if let Some(fields) = fields {
-            incident.finding.correlations = find_correlations(reader, incident, MAX_EXAMPLES, fields)?;
-            if fields == ComparedFields::WholeTraces && incident.finding.correlations.is_empty() {
-                incident.finding.correlations = find_trace_correlations(reader, incident)?;
-            }
-        }
-        match narrow_to_label([reader, &sampled], weight, incident) {
-            // Storage nodes of earlier releases do not know derived fields.
-            Err(QueryError::Invalid(_)) => incident.label = None,
-            result => result?,
-        }
-        if incident.finding.symptom == AnomalySymptom::Slower {
-            // Rollups know only whole operations.
-            let is_whole = incident.finding.subgroup.is_none();
-            measure_durations(if is_whole { self.reader } else { &sampled }, incident)?;
+        incident.finding.correlations = find_correlations(&reader, incident, MAX_EXAMPLES, fields)?;
+        if fields == ComparedFields::WholeTraces && incident.finding.correlations.is_empty() {
+            incident.finding.correlations = find_trace_correlations(&reader, incident)?;
         }
         Ok(())
+    }
+
+    /// Returns the incidents with their exact numbers.
+    pub(super) fn measure_all(&self, incidents: &[AnomalyCandidate]) -> Result<Vec<AnomalyCandidate>, QueryError> {
+        let sample = self.sample;
+        read_each(self.reader, incidents, |reader, incident| {
+            let measurer = IncidentMeasurer { reader, sample };
+            measurer.measure(incident.clone())
+        })
+    }
+
+    fn measure(&self, mut incident: AnomalyCandidate) -> Result<AnomalyCandidate, QueryError> {
+        let Some((reader, weight)) = self.reader_for(&incident) else {
+            return Ok(incident);
+        };
+        let sampled = self.sample.restrict(self.reader);
+        // Rollups know only whole operations.
+        let is_whole = incident.finding.subgroup.is_none();
+        let durations_reader = if is_whole { self.reader } else { &sampled };
+        let durations = read_durations(durations_reader, &incident, incident.population.clone());
+        let narrowed = narrow_to_label(&durations.alongside(&reader), &sampled, weight, &mut incident);
+        let part_durations = match narrowed {
+            // Storage nodes of earlier releases do not know derived fields.
+            Err(QueryError::Invalid(_)) => {
+                incident.label = None;
+                None
+            }
+            narrowed => narrowed?,
+        };
+        let measured = part_durations.unwrap_or(durations).finish()?;
+        apply_durations(&measured, &mut incident);
+        Ok(incident)
+    }
+
+    /// Returns a reader for the period of an incident, and the number of spans that each of its spans represents.
+    /// Returns `None` if the incident is a lack of spans.
+    fn reader_for(&self, incident: &AnomalyCandidate) -> Option<(AnalysisReader<'a>, f64)> {
+        let weight = self.sample.weight_in(incident.during);
+        let is_in_sample = incident.finding.affected.hits / weight >= MIN_SAMPLED_AFFECTED_SPANS;
+        Some(match incident.finding.symptom {
+            AnomalySymptom::Failing | AnomalySymptom::Slower if is_in_sample => {
+                (self.sample.restrict(self.reader), weight)
+            }
+            AnomalySymptom::Failing | AnomalySymptom::Slower | AnomalySymptom::Waiting => (self.reader.clone(), 1.0),
+            AnomalySymptom::Unconsumed | AnomalySymptom::Unreported | AnomalySymptom::NoSpans => return None,
+            // Neither a caller that repeats calls nor an anomaly of the call graph need match the query's filter.
+            _ => (self.reader.unfiltered(), 1.0),
+        })
     }
 }
 
 /// The summary names the statement, peer or route of the examples. If others share their span name, this restricts the
 /// finding to it, so that the numbers are true of what is named. The readers are for the period of the incident, in which
-/// a span represents `weight` spans, and for the time before.
-fn narrow_to_label(
-    [reader, baseline_reader]: [&AnalysisReader<'_>; 2],
+/// a span represents `weight` spans, and for the time before. Returns the durations of a restricted finding.
+fn narrow_to_label<'a>(
+    reader: &AnalysisReader<'_>,
+    sampled: &'a AnalysisReader<'a>,
     weight: f64,
     incident: &mut AnomalyCandidate,
-) -> Result<(), QueryError> {
+) -> Result<Option<DurationsRead<'a>>, QueryError> {
     let finding = &incident.finding;
     let label = incident
         .label
         .as_deref()
         .filter(|label| finding.operation.name.as_deref() != Some(label));
     let (Some(label), Some(affected)) = (label, incident.affected_filter()) else {
-        return Ok(());
+        return Ok(None);
     };
     let part = FieldValuePair {
         column: DerivedField::Operation.column(),
@@ -82,7 +112,7 @@ fn narrow_to_label(
     let population = incident.population.clone().and(part.filter());
     let during = count_affected(reader, incident.during, &population, &affected)?.unweighted(weight.recip());
     if during.hits <= 0.0 || during.total > MAX_PART_FRACTION * finding.affected.total {
-        return Ok(());
+        return Ok(None);
     }
     // A finding has only one subgroup.
     if finding
@@ -91,9 +121,10 @@ fn narrow_to_label(
         .is_some_and(|subgroup| subgroup.column != DerivedField::Peer.column())
     {
         incident.label = None;
-        return Ok(());
+        return Ok(None);
     }
-    let before = count_affected(baseline_reader, incident.before, &population, &affected)?;
+    let durations = read_durations(sampled, incident, population.clone());
+    let before = count_affected(&durations.alongside(sampled), incident.before, &population, &affected)?;
     let finding = &mut incident.finding;
     if finding.symptom == AnomalySymptom::Failing {
         (finding.current, finding.baseline) = (during.fraction(), before.fraction());
@@ -102,7 +133,7 @@ fn narrow_to_label(
     finding.subgroup = Some(part);
     incident.population = population;
     (incident.change.during, incident.change.baseline) = (during, before);
-    Ok(())
+    Ok(Some(durations))
 }
 
 fn count_affected(
@@ -117,23 +148,39 @@ fn count_affected(
     Ok(Proportion { hits, total })
 }
 
-/// Replaces the durations estimated from histogram buckets with measured ones.
-fn measure_durations(reader: &AnalysisReader<'_>, cause: &mut AnomalyCandidate) -> Result<(), QueryError> {
-    let rank = affected_quantile(&cause.change);
+fn read_durations<'a>(
+    reader: &'a AnalysisReader<'a>,
+    incident: &AnomalyCandidate,
+    population: SpanFilter,
+) -> DurationsRead<'a> {
     // Each range has its own query, because rollups cannot answer functions with a condition on time.
-    let quantile_in = |range: TimeRange| -> Result<Option<f64>, QueryError> {
-        let function = field_function(FunctionKind::Quantile { at: vec![rank] }, SpanField::Duration);
-        let groups = reader.aggregate(range, cause.population.clone(), Vec::new(), vec![function])?;
-        Ok(match groups.group_states(0).as_slice() {
-            [State::Quantile(durations)] => durations.text(rank).parse().ok(),
-            _ => None,
-        })
+    let ranges = match incident.finding.symptom {
+        AnomalySymptom::Slower => vec![incident.during, incident.before],
+        _ => Vec::new(),
     };
-    if let (Some(current), Some(baseline)) = (quantile_in(cause.during)?, quantile_in(cause.before)?)
+    BackgroundRead::new(reader, move |reader| {
+        read_each(reader, &ranges, |reader, range| {
+            // The state answers any rank.
+            let function = field_function(FunctionKind::Quantile { at: vec![0.5] }, SpanField::Duration);
+            reader.aggregate(*range, population.clone(), Vec::new(), vec![function])
+        })
+    })
+}
+
+/// Replaces the durations estimated from histogram buckets with measured ones.
+fn apply_durations(measured: &[AggregateGroups], cause: &mut AnomalyCandidate) {
+    let [during, before] = measured else {
+        return;
+    };
+    let rank = affected_quantile(&cause.change);
+    let quantile_of = |groups: &AggregateGroups| match groups.group_states(0).as_slice() {
+        [State::Quantile(durations)] => durations.text(rank).parse::<f64>().ok(),
+        _ => None,
+    };
+    if let (Some(current), Some(baseline)) = (quantile_of(during), quantile_of(before))
         // An earlier incident is part of the preceding time range, but was excluded from the estimate.
         && baseline < 2.0 * cause.finding.baseline
     {
         (cause.finding.current, cause.finding.baseline) = (current, baseline);
     }
-    Ok(())
 }

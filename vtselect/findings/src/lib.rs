@@ -23,6 +23,8 @@
 //! both from `example_traces`. `grouping` merges all of these into incidents and ranks them by `impact`, `correlations`
 //! finds attribute values that explain them, `incident_values` measures them exactly, and `summary` words them.
 //!
+//! All analyses query storage through a `reader` and its `executor`. `concurrent_reads` saves round trips.
+//!
 //! *Evidence* is a log-likelihood ratio, as described in `change_point`. The *weight* of a span is the number of spans
 //! that it represents after sampling and downsampling.
 
@@ -31,6 +33,7 @@ mod call_counts;
 mod call_graph;
 mod callees;
 mod change_point;
+mod concurrent_reads;
 mod correlations;
 mod details;
 mod detector;
@@ -38,6 +41,7 @@ mod environment;
 mod errors;
 mod event_comparison;
 mod example_traces;
+mod executor;
 mod failures;
 mod finding;
 mod first_seen;
@@ -85,8 +89,9 @@ pub use anomalies::{AnomalyReport, DetectionDepth, detect_anomalies};
 pub use change_point::Proportion;
 pub use errors::{ErrorGroup, ErrorSummary, ErrorSummaryQuery, summarize_errors};
 pub use event_comparison::{compare_event_names, is_compared_event_field};
+pub use executor::{PlanExecutor, batched_result_bytes};
 pub use finding::{AnomalyFinding, AnomalySymptom, CallCountIncrease, CorrelatedValues, FieldValuePair, MissingCall};
-pub use incidents::{INCIDENT_HISTORY, Incident, IncidentTracker, PagingPolicy, Severity};
+pub use incidents::{EvaluationCoverage, INCIDENT_HISTORY, Incident, IncidentTracker, PagingPolicy, Severity};
 pub use neighborhood::service_graph_neighborhood;
 pub use operation::SpanOperation;
 pub use reader::{AnalysisReader, ExampleSpan};

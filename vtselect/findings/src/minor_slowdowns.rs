@@ -1,5 +1,7 @@
-//! Discards slowdowns that are statistically certain but too small to be an incident. Garbage collection and busy
+//! Discards slowdowns that are statistically certain but too small to be a finding. Garbage collection and busy
 //! neighbors delay a part of the spans of healthy services by some milliseconds, often for minutes.
+//!
+//! This decides only what is listed. `incidents` decides who is notified, and ignores much that is worth listing.
 
 use super::AnomalyFinding;
 use super::detector::AnomalyCandidate;

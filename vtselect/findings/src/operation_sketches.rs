@@ -2,18 +2,22 @@
 //! number of spans. Rollups have no sums per range of durations, so these are derived from quantile sketches.
 
 use super::SpanOperation;
+use super::concurrent_reads::read_each;
 use super::environment::is_environment_column;
 use super::reader::{AnalysisReader, count, failed, field_function, group_number};
 use super::time_series::{HistogramCell, OperationSeries, bucket_power};
 use super::time_steps::TimeSteps;
+use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::states::StateList;
 use common_plan::query::{AggregateGroups, FunctionKind, SpanField, SpanFilter};
 use common_plan::schedule::maybe_yield;
 use std::collections::BTreeMap;
 
-/// A sketch takes kilobytes, so only those of this many steps are held at once.
+/// A sketch takes kilobytes, so only those of this many steps must fit into memory at once.
 const STEPS_PER_QUERY: usize = 30;
+
+type CellsByOperation = BTreeMap<SpanOperation, Vec<HistogramCell>>;
 
 /// Returns the time series of each operation, sorted by operation. Returns `None` if the reader's filter makes storage
 /// read spans, for which `scan_operations` is cheaper, or if the sketches exceed the memory limit.
@@ -24,27 +28,35 @@ pub(super) fn read_operation_sketches(
     if !selects_whole_operations(&reader.filter) {
         return Ok(None);
     }
-    let mut operations: BTreeMap<SpanOperation, Vec<HistogramCell>> = BTreeMap::new();
-    for first in (0..steps.count()).step_by(STEPS_PER_QUERY) {
-        let range = steps.range(&(first..first + STEPS_PER_QUERY));
-        let by = std::iter::once(steps.group_key()).chain(SpanOperation::group_keys());
-        let durations = field_function(FunctionKind::Quantile { at: vec![0.5] }, SpanField::Duration);
-        let functions = vec![durations, count(Some(failed()))];
-        let groups = match reader.aggregate(range, SpanFilter::All, by.collect(), functions) {
-            Err(QueryError::OverBudget { .. }) => return Ok(None),
-            groups => groups?,
-        };
-        for group in 0..groups.len() {
-            maybe_yield()?;
-            let mut key = groups.key(group);
-            let step = steps.index_of_key(key.next());
-            let cells = operations.entry(SpanOperation::from_group_key(&mut key)).or_default();
-            cells.extend(read_cells(&groups, group, step)?);
-        }
+    let first_steps = (0..steps.count()).step_by(STEPS_PER_QUERY);
+    let ranges = Vec::from_iter(first_steps.map(|first| steps.range(&(first..first + STEPS_PER_QUERY))));
+    let parts = match read_each(reader, &ranges, |reader, range| read_range(reader, steps, *range)) {
+        Err(QueryError::OverBudget { .. }) => return Ok(None),
+        parts => parts?,
+    };
+    let mut operations = CellsByOperation::new();
+    for (operation, cells) in parts.into_iter().flatten() {
+        operations.entry(operation).or_default().extend(cells);
     }
     let all_series = operations.into_iter();
     let all_series = all_series.map(|(operation, cells)| OperationSeries::new(operation, steps, cells));
     Ok(Some(all_series.collect()))
+}
+
+fn read_range(reader: &AnalysisReader<'_>, steps: TimeSteps, range: TimeRange) -> Result<CellsByOperation, QueryError> {
+    let by = std::iter::once(steps.group_key()).chain(SpanOperation::group_keys());
+    let durations = field_function(FunctionKind::Quantile { at: vec![0.5] }, SpanField::Duration);
+    let functions = vec![durations, count(Some(failed()))];
+    let groups = reader.aggregate(range, SpanFilter::All, by.collect(), functions)?;
+    let mut operations = CellsByOperation::new();
+    for group in 0..groups.len() {
+        maybe_yield()?;
+        let mut key = groups.key(group);
+        let step = steps.index_of_key(key.next());
+        let cells = operations.entry(SpanOperation::from_group_key(&mut key)).or_default();
+        cells.extend(read_cells(&groups, group, step)?);
+    }
+    Ok(operations)
 }
 
 fn selects_whole_operations(filter: &SpanFilter) -> bool {

@@ -16,15 +16,16 @@ use std::sync::Arc;
 use vtselect_runner::query::trailing_zero_bits_regex;
 
 use super::SpanOperation;
+use super::executor::PlanExecutor;
 use super::weights::{MeanWeight, WeightKeys};
 
 pub(super) use common_plan::query::derived::failed_filter as failed;
 
 /// Reads the spans under analysis. Its methods block, so they must run on the query thread pool.
+#[derive(Clone)]
 pub struct AnalysisReader<'a> {
-    /// Executes a plan and returns its complete result
-    pub execute: &'a dyn Fn(QueryPlan) -> Result<QueryResult, QueryError>,
-    /// The context of those plans, which records whether any result so far has counted weighted spans
+    pub executor: &'a dyn PlanExecutor,
+    /// The context of its plans, which records whether any result so far has counted weighted spans
     pub context: &'a QueryContext,
     pub tenant: TenantId,
     pub filter: SpanFilter,
@@ -48,7 +49,7 @@ pub(super) struct TraceSearchHit {
     pub(super) is_complete: bool,
 }
 
-impl AnalysisReader<'_> {
+impl<'a> AnalysisReader<'a> {
     /// Returns a copy without the filter, for reading the context of a span whether or not it matches.
     pub(super) fn unfiltered(&self) -> Self {
         let filter = SpanFilter::All;
@@ -59,6 +60,16 @@ impl AnalysisReader<'_> {
     pub(super) fn restricted(&self, filter: SpanFilter) -> Self {
         let filter = self.filter.clone().and(filter);
         Self { filter, ..*self }
+    }
+
+    /// Returns a copy whose plans run on `executor`.
+    pub(super) fn with_executor(&self, executor: &'a dyn PlanExecutor) -> Self {
+        let filter = self.filter.clone();
+        Self {
+            executor,
+            filter,
+            ..*self
+        }
     }
 
     /// Adds a caveat for a limit that has cut the analysis or its result.
@@ -89,7 +100,7 @@ impl AnalysisReader<'_> {
         filter: SpanFilter,
         shape: QueryShape,
     ) -> Result<QueryResult, QueryError> {
-        (self.execute)(QueryPlan {
+        self.executor.execute(QueryPlan {
             tenant: self.tenant,
             range,
             filter: self.filter.clone().and(filter),

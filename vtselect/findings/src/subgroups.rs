@@ -5,6 +5,7 @@
 //! whose counts changed most are then scanned separately.
 
 use super::change_point::{Proportion, ProportionChange, find_changes};
+use super::concurrent_reads::read_each;
 use super::detector::AnomalyCandidate;
 use super::finding::{is_span_attribute, may_be_cause};
 use super::frequent_fields::{count_values, frequent_values};
@@ -71,8 +72,11 @@ pub(super) fn read_subgroup_series(
     };
     let (values, tested_values) = most_changed_values(&groups, steps)?;
     let mut subgroups = Vec::new();
-    for value in values {
-        for mut subgroup in scan_operations(reader, recent, &value.filter())? {
+    let scans = read_each(reader, &values, |reader, value| {
+        scan_operations(reader, recent, &value.filter())
+    })?;
+    for (value, scanned) in values.into_iter().zip(scans) {
+        for mut subgroup in scanned {
             if is_sender_field(&value.column) {
                 backfill_baseline(&mut subgroup, all_series);
             }

@@ -129,7 +129,7 @@ impl McpToolCall {
         analyze: impl FnOnce(&AnalysisReader<'_>) -> Result<T, QueryError>,
     ) -> Result<T, QueryError> {
         analyze(&AnalysisReader {
-            execute: &|plan| self.block_on(self.session.execute(plan)),
+            executor: &|plan: QueryPlan| self.block_on(self.session.execute(plan)),
             context: self.session.context(),
             tenant: self.tenant,
             filter: filter.clone(),

@@ -12,7 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
-use vtselect_findings::{AnalysisReader, DetectionDepth, IncidentTracker, PagingPolicy, detect_anomalies};
+use vtselect_findings::{
+    AnalysisReader, DetectionDepth, EvaluationCoverage, IncidentTracker, PagingPolicy, detect_anomalies,
+};
 use vtselect_runner::query::{QueryRequest, QueryRunner, ResultKind};
 
 /// The length of the range that `--notifier.allFindings` searches.
@@ -27,6 +29,7 @@ pub(super) struct TenantEvaluator {
     /// The worker thread gets only a guard, so that the tracker survives a query that times out or never starts
     tracker: Arc<Mutex<IncidentTracker>>,
     alerts: Vec<Alert>,
+    coverage: EvaluationCoverage,
 }
 
 impl TenantEvaluator {
@@ -43,6 +46,7 @@ impl TenantEvaluator {
             caller,
             tracker: Arc::default(),
             alerts: Vec::new(),
+            coverage: EvaluationCoverage::default(),
         }
     }
 
@@ -53,6 +57,10 @@ impl TenantEvaluator {
     /// Returns the firing alerts. A failed evaluation removes none.
     pub(super) fn alerts(&self) -> &[Alert] {
         &self.alerts
+    }
+
+    pub(super) fn coverage(&self) -> EvaluationCoverage {
+        self.coverage
     }
 
     /// Updates the alerts from the spans that start before `end`.
@@ -68,11 +76,14 @@ impl TenantEvaluator {
                 .settings
                 .builder
                 .finding_alerts(self.tenant, last, &report.findings);
+            self.coverage.has_spans = report.evaluated_operations + report.skipped_operations > 0;
             return Ok(());
         }
         let result = self.track_incidents(end).await;
         // If one environment has failed, the others may still have new incidents.
-        let incidents = self.tracker.lock().await.incidents();
+        let tracker = self.tracker.lock().await;
+        let incidents = tracker.incidents();
+        self.coverage = tracker.coverage();
         self.alerts = self.settings.builder.incident_alerts(self.tenant, last, &incidents);
         result
     }
@@ -121,7 +132,7 @@ impl TenantEvaluator {
                 while_blocked(|| runtime.block_on(task)).unwrap_or(Err(QueryError::Cancelled))
             };
             let reader = AnalysisReader {
-                execute: &execute,
+                executor: &execute,
                 context,
                 tenant,
                 filter: SpanFilter::All,

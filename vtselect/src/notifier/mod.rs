@@ -149,10 +149,17 @@ impl Notifier {
         // The semaphore is never closed.
         let _permit = self.permits.acquire().await;
         let end = latest_boundary(UnixNanos::now(), self.interval);
+        let tenant = evaluator.tenant();
+        let was_complete = evaluator.coverage().warning().is_none();
         let result = evaluator.evaluate(end).await;
+        if let Some(why) = evaluator.coverage().warning() {
+            counter!("vt_notifier_incomplete_evaluations_total").increment(1);
+            if was_complete {
+                tracing::warn!(%why, %tenant, "the notifier skips a part of the tenant");
+            }
+        }
         counter!("vt_notifier_evaluations_total").increment(1);
         if let Err(error) = result {
-            let tenant = evaluator.tenant();
             counter!("vt_notifier_evaluation_errors_total").increment(1);
             tracing::warn!(%error, %tenant, "the notifier cannot search for anomalies; known alerts keep firing");
         }
@@ -177,6 +184,10 @@ fn describe_metrics() {
         "vt_notifier_evaluation_errors_total",
         "failures of the notifier to search for anomalies; see the log for the cause"
     );
+    describe_counter!(
+        "vt_notifier_incomplete_evaluations_total",
+        "evaluations that skipped environments or operations because of a limit; see the log for the tenant"
+    );
     describe_counter!("vt_notifier_requests_total", "requests to Alertmanager");
     describe_counter!(
         "vt_notifier_request_errors_total",
@@ -185,6 +196,7 @@ fn describe_metrics() {
     describe_gauge!("vt_notifier_alerts", "alerts that this node sends to Alertmanager");
     counter!("vt_notifier_evaluations_total").increment(0);
     counter!("vt_notifier_evaluation_errors_total").increment(0);
+    counter!("vt_notifier_incomplete_evaluations_total").increment(0);
     counter!("vt_notifier_requests_total").increment(0);
     counter!("vt_notifier_request_errors_total").increment(0);
     gauge!("vt_notifier_alerts").set(0.0);

@@ -10,6 +10,8 @@ mod missing_calls;
 mod requests;
 mod sample;
 
+pub(super) use sample::{TraceSelection, select_traces};
+
 use super::change_point::ProportionChange;
 use super::details::dominant_value;
 use super::detector::AnomalyCandidate;
@@ -33,14 +35,15 @@ const MIN_AFFECTED_TRACES: usize = 3;
 const MIN_ONGOING_NANOS: u64 = 30_000_000_000;
 const MIN_ENDED_NANOS: u64 = 120_000_000_000;
 
-/// Returns the anomalies in the traces whose spans were counted in `volume`. Each has up to `max_examples`
+/// Returns the anomalies in a selection of the traces whose spans were counted in `volume`. Each has up to `max_examples`
 /// examples.
 pub(super) fn find_call_graph_anomalies(
     reader: &AnalysisReader<'_>,
     volume: &SpanVolume,
+    selection: TraceSelection,
     max_examples: usize,
 ) -> Result<Vec<AnomalyCandidate>, QueryError> {
-    let traces = sample::read_sample(reader, volume)?;
+    let traces = sample::read_outlines(reader, selection)?;
     let mut calls = Vec::with_capacity(traces.len());
     for trace in &traces {
         maybe_yield()?;

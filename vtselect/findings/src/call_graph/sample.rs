@@ -1,5 +1,6 @@
 //! Reads a bounded sample of whole traces. The windows of [`SpanVolume::windows`] get equal shares of it.
 
+use crate::concurrent_reads::read_each;
 use crate::reader::{AnalysisReader, count, group_by, group_number, id_filter};
 use crate::span_sample::{SpanVolume, TimeWindow, TraceShare};
 use crate::time_steps::NANOS_PER_MINUTE;
@@ -9,7 +10,7 @@ use common_model::ids::TraceId;
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::derived::DerivedField;
-use common_plan::query::{Column, GroupKeyValue, QueryResult, QueryShape, SpanField};
+use common_plan::query::{Column, GroupKeyValue, QueryResult, QueryShape, SpanField, SpanFilter};
 use hashbrown::{HashMap, HashSet};
 use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -58,16 +59,22 @@ impl ListedTrace {
     }
 }
 
+/// The traces of a sample, before their spans are read.
+pub(crate) struct TraceSelection {
+    /// Their spans are within this range and match this filter
+    range: TimeRange,
+    filter: SpanFilter,
+    periods: Vec<Vec<ListedTrace>>,
+}
+
 /// Samples the traces whose spans were counted in `volume`.
-pub(super) fn read_sample(reader: &AnalysisReader<'_>, volume: &SpanVolume) -> Result<Vec<SampledTrace>, QueryError> {
+pub(crate) fn select_traces(reader: &AnalysisReader<'_>, volume: &SpanVolume) -> Result<TraceSelection, QueryError> {
     let range = volume.minutes.full_range();
     let mut seen = HashSet::new();
-    let mut listed = Vec::new();
     let windows = volume.windows(super::STEP_NANOS, MAX_WINDOW_SPANS);
-    for window in &windows {
-        let mut traces = list_traces(reader, window)?;
+    let mut listed = read_each(reader, &windows, list_traces)?;
+    for traces in &mut listed {
         traces.retain(|trace| seen.insert(trace.id));
-        listed.push(traces);
     }
     thin_to_equal_weights(&mut listed);
     // The first limit only bounds the query that counts all spans of the traces.
@@ -83,7 +90,11 @@ pub(super) fn read_sample(reader: &AnalysisReader<'_>, volume: &SpanVolume) -> R
     );
     count_all_spans(&reader, range, &mut listed)?;
     limit_spans(&mut listed);
-    read_outlines(&reader, range, &listed)
+    Ok(TraceSelection {
+        range,
+        filter: reader.filter,
+        periods: listed,
+    })
 }
 
 /// Lists a share of the traces in a window, in a pseudorandom order.
@@ -175,11 +186,12 @@ fn count_all_spans(
     Ok(())
 }
 
-fn read_outlines(
+pub(super) fn read_outlines(
     reader: &AnalysisReader<'_>,
-    range: TimeRange,
-    periods: &[Vec<ListedTrace>],
+    selection: TraceSelection,
 ) -> Result<Vec<SampledTrace>, QueryError> {
+    let TraceSelection { range, filter, periods } = selection;
+    let reader = AnalysisReader { filter, ..*reader };
     let ids: Vec<TraceId> = periods.iter().flatten().map(|trace| trace.id).collect();
     let shape = QueryShape::Rows(outline_query(&ids, vec![DerivedField::Peer.column()]));
     let QueryResult::Rows { parts, .. } = reader.query(range, id_filter(SpanField::TraceId, &ids), shape)? else {

@@ -21,6 +21,8 @@ use std::time::Duration;
 
 /// Per symptom and evaluation. The other operations follow in the next evaluations.
 const MAX_BASELINE_READS: usize = 20;
+/// Per symptom and environment. Baselines outlive the query that reads them, so its memory limit does not bound them.
+pub(super) const MAX_BASELINES: usize = 2_000;
 /// A second cause can appear while an operation is harmed.
 const INSPECTION_INTERVAL: Duration = Duration::from_mins(2);
 
@@ -32,6 +34,8 @@ pub(super) struct OpenHarms {
     /// Only for operations with failed or long requests. That of an ongoing harm is never replaced
     baselines: BTreeMap<HarmKey, Baseline>,
     harms: BTreeMap<HarmKey, Harm>,
+    /// The most candidates of one symptom that exceeded [`MAX_BASELINES`] in the last update
+    pub(super) skipped_operations: usize,
 }
 
 #[derive(Clone)]
@@ -48,6 +52,7 @@ struct Harm {
 
 impl OpenHarms {
     pub(super) fn update(&mut self, evaluation: &Evaluation<'_>) -> Result<(), QueryError> {
+        self.skipped_operations = 0;
         self.harms
             .retain(|_, harm| evaluation.time_since(harm.since) < INCIDENT_HISTORY);
         self.baselines
@@ -107,6 +112,7 @@ impl OpenHarms {
     ) -> Result<(), QueryError> {
         let mut candidates = select_candidates(symptom, minutes);
         candidates.retain(|key| !self.harms.contains_key(key));
+        self.limit_baselines(symptom, &mut candidates);
         self.refresh_baselines(evaluation, &candidates)?;
         candidates.extend(self.harms.keys().filter(|key| key.0 == symptom).cloned());
         for key in &candidates {
@@ -123,6 +129,24 @@ impl OpenHarms {
             )?;
         }
         Ok(())
+    }
+
+    /// Keeps the first candidates for which ongoing harms leave space, and evicts unused baselines to fit them in.
+    fn limit_baselines(&mut self, symptom: AnomalySymptom, candidates: &mut Vec<HarmKey>) {
+        let ongoing = self.harms.keys().filter(|key| key.0 == symptom).count();
+        let capacity = MAX_BASELINES.saturating_sub(ongoing);
+        self.skipped_operations = self.skipped_operations.max(candidates.len().saturating_sub(capacity));
+        candidates.truncate(capacity);
+
+        let used = BTreeSet::from_iter(candidates.iter().chain(self.harms.keys()));
+        let unused = self
+            .baselines
+            .keys()
+            .filter(|key| key.0 == symptom && !used.contains(key));
+        let evicted = Vec::from_iter(unused.skip(capacity - candidates.len()).cloned());
+        for key in evicted {
+            self.baselines.remove(&key);
+        }
     }
 
     /// Reads missing baselines first, and then the oldest.
@@ -312,6 +336,37 @@ impl Harm {
             harm,
             cause: cause.clone(),
             finding,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unused_baselines_are_evicted_before_candidates_are_skipped() {
+        let symptom = AnomalySymptom::Slower;
+        let key = |number: usize| (symptom, SpanOperation::from_strings(&number.to_string(), None, ""));
+        let baseline = Baseline {
+            criteria: Vec::new(),
+            median_nanos: 0.0,
+            expires_at: UnixNanos(0),
+        };
+        let mut open = OpenHarms::default();
+        for (numbers, skipped) in [
+            (0..MAX_BASELINES, 0),
+            (MAX_BASELINES..MAX_BASELINES + 5, 0),
+            (0..MAX_BASELINES + 3, 3),
+        ] {
+            let mut candidates = Vec::from_iter(numbers.map(key));
+            open.limit_baselines(symptom, &mut candidates);
+            open.baselines
+                .extend(candidates.into_iter().map(|key| (key, baseline.clone())));
+            assert_eq!(
+                (open.baselines.len(), open.skipped_operations),
+                (MAX_BASELINES, skipped)
+            );
         }
     }
 }

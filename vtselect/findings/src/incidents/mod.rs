@@ -29,7 +29,7 @@ use crate::reader::AnalysisReader;
 use crate::time_steps::TimeSteps;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
-use harms::OpenHarms;
+use harms::{MAX_BASELINES, OpenHarms};
 use incident::OpenIncidents;
 use severity::{LONGEST_WINDOW, SHORTEST_STEP};
 use std::cell::Cell;
@@ -55,12 +55,39 @@ pub struct PagingPolicy<'a> {
     pub is_production: &'a dyn Fn(&str) -> bool,
 }
 
+/// How much of a tenant an evaluation has seen.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct EvaluationCoverage {
+    /// True if the tenant has recent spans
+    pub has_spans: bool,
+    /// Number of environments with recent spans that exceed the limit per tenant
+    pub skipped_environments: usize,
+    /// Number of operations that exceed the limit on baselines
+    pub skipped_operations: usize,
+}
+
+impl EvaluationCoverage {
+    /// Describes the limits that were reached, if any.
+    pub fn warning(&self) -> Option<String> {
+        let limits = [
+            (self.skipped_environments, MAX_ENVIRONMENTS, "environments per tenant"),
+            (self.skipped_operations, MAX_BASELINES, "operations per environment"),
+        ];
+        let reached = limits.into_iter().filter(|(skipped, ..)| *skipped > 0);
+        let messages = Vec::from_iter(reached.map(|(skipped, limit, subject)| {
+            format!("only {limit} {subject} are evaluated, so {skipped} more cannot alert")
+        }));
+        (!messages.is_empty()).then(|| messages.join("; "))
+    }
+}
+
 /// Follows the incidents of one tenant from one evaluation to the next.
 #[derive(Default)]
 pub struct IncidentTracker {
     environments: BTreeMap<Arc<str>, EnvironmentState>,
     has_listed_history: bool,
     history: HistoryAccess,
+    coverage: EvaluationCoverage,
 }
 
 #[derive(Default)]
@@ -105,9 +132,19 @@ impl IncidentTracker {
         let spans_per_second = volumes.values().sum::<f64>() / LONGEST_WINDOW.as_secs_f64();
         self.add_silent_environments(reader, end, &mut volumes)?;
 
+        let names = self.select_environments(&volumes, policy);
+        let skipped = volumes
+            .iter()
+            .filter(|(name, spans)| **spans > 0.0 && !names.contains(name));
+        self.coverage = EvaluationCoverage {
+            has_spans: spans_per_second > 0.0,
+            skipped_environments: skipped.count(),
+            skipped_operations: 0,
+        };
+
         let mut outcome = Ok(());
         let mut evaluations = Vec::new();
-        for name in self.select_environments(volumes, policy) {
+        for name in names {
             let evaluation = Evaluation {
                 reader: reader.restricted(environment_filter(&name)),
                 end,
@@ -119,6 +156,7 @@ impl IncidentTracker {
             let state = self.environments.entry(name.clone()).or_default();
             outcome = outcome.and(state.harms.update(&evaluation));
             outcome = outcome.and(state.stoppages.update(&evaluation));
+            self.coverage.skipped_operations += state.harms.skipped_operations;
             evaluations.push((name, evaluation));
         }
         // Explanations cost the most, and come last so that they cannot use up the time for detection.
@@ -134,6 +172,11 @@ impl IncidentTracker {
     pub fn incidents(&self) -> Vec<Incident> {
         let states = self.environments.values();
         states.flat_map(|state| state.incidents.iter().cloned()).collect()
+    }
+
+    /// Returns the coverage of the last evaluation that could list the environments.
+    pub fn coverage(&self) -> EvaluationCoverage {
+        self.coverage
     }
 
     /// Adds the environments that may have an incident although they have no recent spans.
@@ -168,12 +211,16 @@ impl IncidentTracker {
     }
 
     /// Returns the environments to evaluate, most important first, and forgets the others.
-    fn select_environments(&mut self, volumes: BTreeMap<Arc<str>, f64>, policy: &PagingPolicy<'_>) -> Vec<Arc<str>> {
+    fn select_environments(&mut self, volumes: &BTreeMap<Arc<str>, f64>, policy: &PagingPolicy<'_>) -> Vec<Arc<str>> {
         let mut ranked = Vec::from_iter(volumes);
         ranked.sort_by_cached_key(|(name, spans)| {
-            std::cmp::Reverse(((policy.is_production)(name), self.needs_evaluation(name), *spans as u64))
+            std::cmp::Reverse((
+                (policy.is_production)(name),
+                self.needs_evaluation(name),
+                **spans as u64,
+            ))
         });
-        let names = Vec::from_iter(ranked.into_iter().take(MAX_ENVIRONMENTS).map(|(name, _)| name));
+        let names = Vec::from_iter(ranked.into_iter().take(MAX_ENVIRONMENTS).map(|(name, _)| name.clone()));
         self.environments.retain(|name, _| names.contains(name));
         names
     }

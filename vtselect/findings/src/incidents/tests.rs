@@ -1,6 +1,6 @@
 //! Runs the tracker over a small shop, in which `web` calls `orders`, which sends a message to `mailer`.
 
-use super::{Incident, IncidentTracker, PagingPolicy, Severity};
+use super::{Incident, IncidentTracker, MAX_ENVIRONMENTS, PagingPolicy, Severity};
 use crate::AnalysisReader;
 use crate::testing::simulation::SimulationRng;
 use crate::tests::with_reader;
@@ -9,6 +9,7 @@ use common_model::span::{Resource, Span, SpanKind, StatusCode};
 use common_model::time::UnixNanos;
 use common_model::value::Attribute;
 use common_plan::contract::QueryError;
+use common_plan::query::QueryPlan;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -243,6 +244,22 @@ fn a_new_tracker_finds_incidents_that_began_hours_ago() {
 }
 
 #[test]
+fn a_lack_of_spans_and_skipped_environments_are_reported() {
+    let mut shop = Shop::default();
+    shop.evaluate(0, 0);
+    assert!(!shop.tracker.coverage().has_spans);
+    assert_eq!(shop.tracker.coverage().warning(), None);
+    for number in 0..MAX_ENVIRONMENTS + 2 {
+        shop.spans
+            .extend(traffic_in(&format!("region-{number}"), 0..1, 1, Event::HealthCheck));
+    }
+    shop.evaluate(1, 0);
+    let coverage = shop.tracker.coverage();
+    assert!(coverage.has_spans);
+    assert!(coverage.warning().unwrap().ends_with("so 2 more cannot alert"));
+}
+
+#[test]
 fn a_failed_evaluation_resolves_nothing() {
     let mut shop = Shop::new().with(0..2, 1, Event::Fails).with(2..10, 1, Event::None);
     let incidents = shop.evaluate(2, 0);
@@ -250,12 +267,12 @@ fn a_failed_evaluation_resolves_nothing() {
     for successful_queries in 0..3 {
         let remaining = std::cell::Cell::new(successful_queries);
         with_reader(&shop.spans, |reader| {
-            let execute = &|plan| match remaining.replace(remaining.get() - 1) {
-                1.. => (reader.execute)(plan),
+            let executor = &|plan: QueryPlan| match remaining.replace(remaining.get() - 1) {
+                1.. => reader.executor.execute(plan),
                 _ => Err(QueryError::Cancelled),
             };
             let failing = AnalysisReader {
-                execute,
+                executor,
                 ..reader.unfiltered()
             };
             assert!(shop.tracker.evaluate(&failing, at(10.0), &POLICY).is_err());

@@ -36,7 +36,7 @@ pub(crate) fn with_reader<T>(spans: &[Span], find: impl FnOnce(&AnalysisReader<'
         ..PlanOptions::default()
     });
     let reader = AnalysisReader {
-        execute: &|plan: QueryPlan| evaluate_plan(&plan, spans, &context),
+        executor: &|plan: QueryPlan| evaluate_plan(&plan, spans, &context),
         context: &context,
         tenant: TenantId::default(),
         filter: SpanFilter::All,
@@ -234,7 +234,7 @@ fn skipped_operations_and_unavailable_waits_are_reported() {
         _ => evaluate_plan(&plan, &spans, &context),
     };
     let reader = AnalysisReader {
-        execute: &execute_on_old_release,
+        executor: &execute_on_old_release,
         context: &context,
         tenant: TenantId::default(),
         filter: SpanFilter::All,
@@ -371,7 +371,7 @@ fn errors_with_ids_are_grouped_more_coarsely_if_memory_is_short() {
         };
         let spans: Vec<Span> = (1..=2_000).map(span).collect();
         let reader = AnalysisReader {
-            execute: &|plan: QueryPlan| evaluate_plan(&plan, &spans, &QueryContext::unlimited()),
+            executor: &|plan: QueryPlan| evaluate_plan(&plan, &spans, &QueryContext::unlimited()),
             context: &QueryContext::new(Duration::from_secs(3600), 100 << 10),
             tenant: TenantId::default(),
             filter: SpanFilter::All,

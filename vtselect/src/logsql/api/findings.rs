@@ -6,7 +6,7 @@ use axum::response::Response;
 use common_model::ids::TraceId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
-use common_plan::query::{QueryPlan, QueryShape, SpanFilter, TraceOrder};
+use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter, TraceOrder};
 use serde::Serialize;
 use serde_json::json;
 use std::sync::Arc;
@@ -23,7 +23,9 @@ use super::findings_json::{
 use super::traces::parse_order;
 use crate::logsql::run::LogsqlEngine;
 use vtselect_findings::trace::TraceReader;
-use vtselect_findings::{AnalysisReader, AnomalySymptom, DetectionDepth, ErrorSummaryQuery, TimeBreakdownQuery};
+use vtselect_findings::{
+    AnalysisReader, AnomalySymptom, DetectionDepth, ErrorSummaryQuery, PlanExecutor, TimeBreakdownQuery,
+};
 use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::ExecError;
 use vtselect_runner::http::ResponseWriter;
@@ -105,16 +107,27 @@ pub(super) fn with_reader<T>(
     read: impl FnOnce(&AnalysisReader<'_>) -> T,
 ) -> T {
     read(&AnalysisReader {
-        execute: &|plan: QueryPlan| {
-            engine
-                .execute_plan(plan)
-                .map(|(result, _)| result)
-                .map_err(to_query_error)
-        },
+        executor: engine,
         context: engine.limits(),
         tenant: base_plan.tenant,
         filter: base_plan.filter,
     })
+}
+
+impl PlanExecutor for LogsqlEngine {
+    fn execute(&self, plan: QueryPlan) -> Result<QueryResult, QueryError> {
+        self.execute_plan(plan)
+            .map(|(result, _)| result)
+            .map_err(to_query_error)
+    }
+
+    fn is_concurrent(&self) -> bool {
+        true
+    }
+
+    fn execute_batch(&self, plans: &[QueryPlan]) -> Result<Vec<QueryResult>, QueryError> {
+        self.execute_concurrently(plans).map_err(to_query_error)
+    }
 }
 
 fn to_query_error(error: ExecError) -> QueryError {

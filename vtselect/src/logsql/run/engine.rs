@@ -7,6 +7,7 @@ use common_plan::query::derived::DerivedField;
 use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, ResultRowBatch, ScanStats};
 use common_plan::schedule::while_blocked;
 use futures::StreamExt as _;
+use futures::future::join_all;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Instant;
@@ -15,6 +16,7 @@ use tokio::task::JoinSet;
 use vtselect_runner::query::checks::ResultContents;
 
 use super::{ExplainReport, PlanRun};
+use vtselect_findings::batched_result_bytes;
 use vtselect_logsql::ast::{LogsqlFilter, LogsqlQuery, Pipe};
 use vtselect_logsql::exec::filters::{RowFilter, resolve_subqueries};
 use vtselect_logsql::exec::pipes::emit_from_counts;
@@ -28,6 +30,9 @@ use vtselect_logsql::plan::{
 };
 use vtselect_logsql::value::SECOND;
 use vtselect_runner::query::QuerySession;
+
+/// Each plan of a request counts against `--storage.maxConcurrentQueries`.
+const MAX_CONCURRENT_PLANS: usize = 96;
 
 /// Parameters shared by all queries of a request.
 #[derive(Debug, Clone)]
@@ -262,6 +267,45 @@ impl LogsqlEngine {
             elapsed: started.elapsed(),
         });
         Ok(())
+    }
+
+    /// Runs the plans of an analysis concurrently, and returns their complete results in the same order. Blocks.
+    ///
+    /// # Errors
+    /// Fails if a plan fails, or if the results together exceed the memory limit.
+    pub fn execute_concurrently(&self, plans: &[QueryPlan]) -> Result<Vec<QueryResult>, ExecError> {
+        let mut results = Vec::new();
+        for batch in plans.chunks(MAX_CONCURRENT_PLANS) {
+            // An error cancels no other plan, because a cancelled one may still hold memory when the caller retries.
+            let outcomes = join_all(batch.iter().map(|plan| self.collect_result(plan)));
+            for outcome in self.wait(outcomes)? {
+                results.push(outcome?);
+            }
+        }
+        Ok(results.into_iter().map(|(result, _)| result).collect())
+    }
+
+    async fn collect_result(&self, plan: &QueryPlan) -> Result<(QueryResult, MemoryReservation), ExecError> {
+        let started = Instant::now();
+        let mut stats = ScanStats::default();
+        let mut memory = MemoryReservation::for_component(self.limits(), "the storage response");
+        let mut merged = QueryResult::empty_for(plan);
+        let mut parts = self.inner.session.stream_with_hints(plan.clone(), self.hints).await?;
+        while let Some(part) = parts.next().await {
+            let part = part?;
+            add_stats(&mut stats, &part);
+            memory.grow(batched_result_bytes(&part))?;
+            merged.merge(part);
+        }
+        merged.finish(plan);
+        self.inner.report.lock().runs.push(PlanRun {
+            plan: plan.clone(),
+            residual: None,
+            pipes: Vec::new(),
+            stats,
+            elapsed: started.elapsed(),
+        });
+        Ok((merged, memory))
     }
 
     /// Waits for storage until `work` completes or the query ends. Meanwhile, other queries can use this thread's

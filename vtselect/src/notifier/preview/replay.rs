@@ -63,6 +63,8 @@ pub(super) struct AlertPreviewTotals {
     steps: u64,
     /// Number of failed evaluations.
     failed_steps: u64,
+    /// Null unless the tenant had no spans, or an evaluation skipped environments or operations.
+    warning: Option<String>,
 }
 
 /// An alert as it was first sent.
@@ -79,6 +81,7 @@ pub(super) struct AlertReplay {
     next_step: Option<UnixNanos>,
     last_step: UnixNanos,
     firing: BTreeMap<AlertLabels, FiredAlert>,
+    has_seen_spans: bool,
     totals: AlertPreviewTotals,
 }
 
@@ -96,6 +99,7 @@ impl AlertReplay {
             next_step: Some(request.first_step),
             last_step: request.last_step,
             firing: BTreeMap::new(),
+            has_seen_spans: false,
             totals: AlertPreviewTotals::default(),
         }
     }
@@ -106,6 +110,9 @@ impl AlertReplay {
         let error = self.evaluator.evaluate(time).await.err();
         self.totals.steps += 1;
         self.totals.failed_steps += u64::from(error.is_some());
+        let coverage = self.evaluator.coverage();
+        self.has_seen_spans |= coverage.has_spans;
+        self.totals.warning = coverage.warning().or(self.totals.warning.take());
         let mut lines = vec![AlertPreviewLine::Step(AlertPreviewStep {
             time: format_time(time),
             error: error.as_ref().map(QueryError::to_string),
@@ -121,6 +128,10 @@ impl AlertReplay {
             self.next_step = Some(time.saturating_add(self.interval));
         } else {
             lines.extend(self.firing.values().map(|fired| fired.to_line(time, false)));
+            if !self.has_seen_spans && self.totals.failed_steps == 0 {
+                let tenant = self.evaluator.tenant();
+                self.totals.warning = Some(format!("tenant {tenant} has no spans in this time range"));
+            }
             lines.push(AlertPreviewLine::Totals(mem::take(&mut self.totals)));
         }
         Some(lines)

@@ -85,7 +85,7 @@ async fn inspect_stored_spans(api: &UiApi, request: &UiRequest) -> Result<(UnixN
         .run_on_pool(move |_| {
             let execute = |plan: QueryPlan| while_blocked(|| runtime.block_on(worker_session.execute(plan)));
             let reader = AnalysisReader {
-                execute: &execute,
+                executor: &execute,
                 context: worker_session.context(),
                 tenant,
                 filter: SpanFilter::All,
