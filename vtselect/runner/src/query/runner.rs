@@ -1,7 +1,7 @@
 //! The entry point for all queries: applies admission control and sets the limits of each request.
 
 use super::admission::{AdmissionPermit, QueryAdmission};
-use super::checks::ResultContents;
+use super::checks::{ResultContents, SeenAttributes};
 use super::downsampling_client::DownsamplingClient;
 use super::federation::{Federation, UnionSource};
 use super::messages::MessageLinkSource;
@@ -48,6 +48,7 @@ pub struct QueryRunner {
     gigabyte_price: Option<GigabytePrice>,
     quotas: Option<Arc<TenantLimiter>>,
     prices: OnceLock<HotReloaded<ModelPrices>>,
+    seen_attributes: Arc<SeenAttributes>,
     downsampling_client: OnceLock<Arc<DownsamplingClient>>,
 }
 
@@ -152,6 +153,7 @@ impl QueryRunner {
             gigabyte_price: options.gigabyte_price,
             quotas: None,
             prices: OnceLock::new(),
+            seen_attributes: Arc::default(),
             downsampling_client: OnceLock::new(),
         }
     }
@@ -362,6 +364,7 @@ impl QueryRunner {
             max_spans_per_trace,
             slow_query_threshold: self.slow_query_threshold,
             prices: self.prices(),
+            seen_attributes: self.seen_attributes.clone(),
             latest_usage_keys: Arc::default(),
             duplicate_lookup: Arc::default(),
             downsampling_client: self.downsampling_client.get().cloned(),

@@ -2,6 +2,7 @@
 //! canceled unless the request completed, and it is logged if it was slow.
 
 use super::admission::AdmissionPermit;
+use super::checks::SeenAttributes;
 use super::concurrency::PlanConcurrency;
 use super::downsampling_client::DownsamplingClient;
 use super::duplicate_calls::DuplicateLookup;
@@ -50,6 +51,7 @@ pub struct QuerySession {
     /// The query is logged if it takes longer than this. Zero disables the log.
     pub(super) slow_query_threshold: Duration,
     pub(super) prices: Arc<ModelPrices>,
+    pub(super) seen_attributes: Arc<SeenAttributes>,
     pub(super) latest_usage_keys: SessionCache<(TimeRange, Arc<UsageKeys>)>,
     pub(super) duplicate_lookup: SessionCache<DuplicateLookup>,
     pub(super) downsampling_client: Option<Arc<DownsamplingClient>>,
@@ -180,6 +182,7 @@ impl QuerySession {
             sampling_rules: self.sampling_rules.clone(),
             running: self.running.clone(),
             prices: self.prices.clone(),
+            seen_attributes: self.seen_attributes.clone(),
             latest_usage_keys: self.latest_usage_keys.clone(),
             duplicate_lookup: self.duplicate_lookup.clone(),
             downsampling_client: self.downsampling_client.clone(),

@@ -108,7 +108,12 @@ impl QuerySession {
         // Searches also match spans that started before their range.
         let earlier = TimeRange::new(range.start.saturating_sub(MAX_SPAN_DURATION), range.start);
         let overlaps = long_spans_ending_in(Duration::ZERO, range.start.0, u64::MAX);
-        let required = Vec::from_iter(required_attributes(plan).into_iter().take(MAX_CHECKED_CONDITIONS));
+        let mut required = Vec::from_iter(required_attributes(plan).into_iter().take(MAX_CHECKED_CONDITIONS));
+        required.retain(|columns| {
+            !self
+                .seen_attributes
+                .contains((self.tenant, &self.scope, columns), range)
+        });
         let mut probes = Vec::new();
         for columns in &required {
             let searches = vec![
@@ -119,7 +124,8 @@ impl QuerySession {
         }
         let mut outcomes = self.concurrency().in_order(probes);
         for columns in &required {
-            if outcomes.try_next().await?.flatten().is_some() {
+            if let Some((_, start)) = outcomes.try_next().await?.flatten() {
+                self.seen_attributes.insert((self.tenant, &self.scope, columns), start);
                 continue;
             }
             drop(outcomes);
@@ -146,7 +152,7 @@ impl QuerySession {
         let found = self
             .first_with_span(searches)
             .await?
-            .and_then(|index| others.get(index));
+            .and_then(|(index, _)| others.get(index));
         Ok(found.map_or_else(String::new, |other| format!(", but some have {}", describe(other))))
     }
 

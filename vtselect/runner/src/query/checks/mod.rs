@@ -5,13 +5,15 @@
 
 mod empty_result;
 mod long_spans;
+mod seen_attributes;
 
 pub use empty_result::ResultContents;
 pub use long_spans::{AlertWindow, MAX_SPAN_DURATION, long_spans_ending_in};
+pub(super) use seen_attributes::SeenAttributes;
 
 use super::QuerySession;
 use common_model::span::sampling::SamplingSigns;
-use common_model::time::TimeRange;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{QueryCaveats, QueryError};
 use common_plan::query::{
     AggregateFunction, AggregateQuery, FunctionKind, QueryPlan, QueryResult, QueryShape, SpanFilter, TraceOrder,
@@ -75,25 +77,39 @@ impl QuerySession {
         }
     }
 
-    /// True if a span that starts in `range` matches. Storage stops at the newest one.
+    /// True if a span that starts in `range` matches.
     async fn has_span(&self, range: TimeRange, filter: SpanFilter) -> Result<bool, QueryError> {
+        Ok(self.newest_start(range, filter).await?.is_some())
+    }
+
+    /// Returns the latest start in `range` of a matching span. Storage stops at that span.
+    async fn newest_start(&self, range: TimeRange, filter: SpanFilter) -> Result<Option<UnixNanos>, QueryError> {
         let order = TraceOrder::Newest;
         match self
             .probe(range, filter, QueryShape::Ranking { limit: 1, order })
             .await?
         {
-            (QueryResult::Traces { found, .. }, _) if !found.is_empty() => Ok(true),
-            (_, caveats) => caveats.check_not_found().map(|()| false),
+            (QueryResult::Traces { found, .. }, _) if !found.is_empty() => {
+                Ok(found.iter().map(|trace| UnixNanos(trace.rank)).max())
+            }
+            (_, caveats) => caveats.check_not_found().map(|()| None),
         }
     }
 
-    /// Returns the index of the first search that [finds a span](Self::has_span).
-    async fn first_with_span(&self, searches: Vec<(TimeRange, SpanFilter)>) -> Result<Option<usize>, QueryError> {
-        let probes = Vec::from_iter(searches.into_iter().map(|(range, filter)| self.has_span(range, filter)));
+    /// Returns the index of the first search that finds a span, and the start of that span.
+    async fn first_with_span(
+        &self,
+        searches: Vec<(TimeRange, SpanFilter)>,
+    ) -> Result<Option<(usize, UnixNanos)>, QueryError> {
+        let probes = Vec::from_iter(
+            searches
+                .into_iter()
+                .map(|(range, filter)| self.newest_start(range, filter)),
+        );
         let mut outcomes = self.concurrency().in_order(probes).enumerate();
-        while let Some((index, has_span)) = outcomes.next().await {
-            if has_span? {
-                return Ok(Some(index));
+        while let Some((index, outcome)) = outcomes.next().await {
+            if let Some(start) = outcome? {
+                return Ok(Some((index, start)));
             }
         }
         Ok(None)
