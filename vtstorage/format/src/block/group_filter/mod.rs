@@ -182,7 +182,8 @@ impl GroupFilterBuilder {
 
     pub fn finish(self, level: u8) -> EncodedGroupFilter {
         let Self { blocks, mut pairs } = self;
-        pairs.sort_unstable();
+        // Each block or filter has added a sorted run, and the stable sort only merges those.
+        pairs.sort();
         let mut filter = GroupFilter {
             blocks,
             level,
