@@ -1,15 +1,17 @@
-//! Counts the sequential rounds of plans in a findings request. Each costs a round trip to storage.
+//! Counts the sequential rounds of plans in a findings request. Each costs a round trip to a remote member.
 
 use crate::SelectConfig;
-use crate::router::http_router;
+use crate::router::query_apis;
 use async_trait::async_trait;
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, StatusCode};
+use axum::{Extension, Router};
 use common_memory_store::evaluate_plan;
 use common_model::span::Span;
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::QueryPlan;
 use common_plan::schedule::QueryThreadPool;
+use common_server::running_queries::{MemberSelection, QueryScope};
 use futures::{StreamExt as _, stream};
 use serde_json::Value;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,6 +19,7 @@ use std::sync::{Arc, LazyLock};
 use tower::ServiceExt as _;
 use vtselect_findings::testing::incidents::SCENARIOS;
 use vtselect_findings::testing::simulation::{SimulatedSystem, SpanFault, last_hour};
+use vtselect_runner::query::federation::{CrossingBudget, Federation, LocalEndpoint, Member};
 
 const MAX_ROUNDS: usize = 8;
 
@@ -50,6 +53,18 @@ impl SpanSource for RoundCountingSource {
     }
 }
 
+fn router_with_member(source: Arc<dyn SpanSource>) -> Router {
+    let apis = query_apis(&SelectConfig::default(), source.clone(), POOL.clone(), None);
+    let deployment_id = Box::new(|| None);
+    let member = Member::new("eu", vec![Arc::new(LocalEndpoint { source, deployment_id })]);
+    apis.runner
+        .set_federation(Arc::new(Federation::new(vec![member], CrossingBudget::default())));
+    apis.http.layer(Extension(QueryScope {
+        other_tenants: Vec::new(),
+        members: MemberSelection::All,
+    }))
+}
+
 /// Returns the response and the number of rounds.
 async fn request_findings(spans: &[Span], depth: &str, max_running_plans: usize) -> (Value, usize) {
     let source = Arc::new(RoundCountingSource {
@@ -58,7 +73,7 @@ async fn request_findings(spans: &[Span], depth: &str, max_running_plans: usize)
         running_plans: AtomicUsize::new(0),
         max_running_plans,
     });
-    let router = http_router(&SelectConfig::default(), source.clone(), POOL.clone(), None);
+    let router = router_with_member(source.clone());
     let [start, end] = [last_hour().start, last_hour().end].map(|time| time.0 / 1_000_000_000);
     let path = format!("/select/logsql/findings?query=*&depth={depth}&start={start}&end={end}");
     let response = router

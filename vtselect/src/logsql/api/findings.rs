@@ -121,8 +121,9 @@ impl PlanExecutor for LogsqlEngine {
             .map_err(to_query_error)
     }
 
+    /// Batches cost memory and replays, which only saved round trips justify.
     fn is_concurrent(&self) -> bool {
-        true
+        self.session().has_remote_members()
     }
 
     fn execute_batch(&self, plans: &[QueryPlan]) -> Result<Vec<QueryResult>, QueryError> {
