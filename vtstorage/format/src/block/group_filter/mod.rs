@@ -182,8 +182,7 @@ impl GroupFilterBuilder {
 
     pub fn finish(self, level: u8) -> EncodedGroupFilter {
         let Self { blocks, mut pairs } = self;
-        // Each block or filter has added a sorted run, and the stable sort only merges those.
-        pairs.sort();
+        pairs.sort_unstable();
         let mut filter = GroupFilter {
             blocks,
             level,

@@ -17,29 +17,14 @@ struct BitWriter {
 }
 
 impl BitWriter {
-    /// Appends up to 32 bits.
     fn push(&mut self, value: u64, bits: u32) {
         self.pending |= value << self.pending_bits;
         self.pending_bits += bits;
-        if self.pending_bits >= u32::BITS {
-            self.bytes.extend((self.pending as u32).to_le_bytes());
-            self.pending >>= u32::BITS;
-            self.pending_bits -= u32::BITS;
+        while self.pending_bits >= u8::BITS {
+            self.bytes.push(self.pending as u8);
+            self.pending >>= u8::BITS;
+            self.pending_bits -= u8::BITS;
         }
-    }
-
-    fn push_zeros(&mut self, count: u32) {
-        for _ in 0..count / u32::BITS {
-            self.push(0, u32::BITS);
-        }
-        self.push(0, count % u32::BITS);
-    }
-
-    fn finish(mut self) -> Vec<u8> {
-        let pending_bytes = self.pending_bits.div_ceil(u8::BITS) as usize;
-        self.bytes.extend(&self.pending.to_le_bytes()[..pending_bytes]);
-        self.bytes.extend(PADDING);
-        self.bytes
     }
 }
 
@@ -53,13 +38,17 @@ pub(super) fn encode(numbers: &[u32]) -> Vec<u8> {
     out.push(width.into(), u8::BITS);
     let mut previous = 0;
     for &number in numbers {
-        let gap = number - previous;
-        out.push_zeros(gap >> width);
-        let remainder = u64::from(gap) & ((1 << width) - 1);
+        let gap = u64::from(number - previous);
+        for _ in 0..gap >> width {
+            out.push(0, 1);
+        }
+        let remainder = gap & ((1 << width) - 1);
         out.push((remainder << 1) | 1, width + 1);
         previous = number;
     }
-    out.finish()
+    out.push(0, u8::BITS - 1);
+    out.bytes.extend(PADDING);
+    out.bytes
 }
 
 /// Calls `visit` with each number below `end`, in ascending order. Returns `None` if the bytes are damaged.
