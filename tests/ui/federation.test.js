@@ -120,6 +120,15 @@ test('an archived trace shows its expiry date, and an erasure reports the copy',
   await browser.picture(page, 'federation-erased');
 });
 
+test('a trace reports an archive that is down', async () => {
+  await archive.stop();
+  const page = await open(`trace/${CROSSING}`);
+  await page.getByText('The archive cannot be read').waitFor();
+  await page.getByRole('button', { name: 'Archive', exact: true }).click();
+  await page.getByText('Archiving failed').waitFor();
+  await browser.look(page, 'federation-archive-failed');
+});
+
 test('every page names a member that is down, and offers the others', async () => {
   await eu.stop();
   const page = await open('status');

@@ -1,7 +1,7 @@
 // The Live page: spans as they arrive, newest first. It pauses while the user scrolls or hovers over a row, and counts the buffered spans.
 
 import { getParam, pageUrl, decodeList, onUrlChange } from '../shared/address.js';
-import { ApiError, streamLines } from '../shared/api.js';
+import { ApiError, queryRows, streamLines } from '../shared/api.js';
 import { setChildren, icon, make } from '../shared/dom.js';
 import { count, duration, rate } from '../shared/format.js';
 import { bindKeys } from '../shared/keys.js';
@@ -149,6 +149,7 @@ class LiveList {
     setChildren(this.body);
     while (!controller.signal.aborted) {
       setChildren(this.errorBox);
+      const attempt = new AbortController();
       try {
         for await (const row of streamLines(
           'logsql/tail',
@@ -156,7 +157,8 @@ class LiveList {
           { signal: controller.signal, post: true },
         ))
           this.#addRow(row);
-      } catch (error) {
+      } catch (failure) {
+        const error = await findCause(failure, AbortSignal.any([controller.signal, attempt.signal]));
         if (controller.signal.aborted) return;
         const isBusy = error instanceof ApiError && error.status === 429;
         setChildren(this.errorBox, isBusy ? 'The server is busy. Retrying.' : errorNotice(error, () => location.reload()));
@@ -164,6 +166,7 @@ class LiveList {
       }
       // The connection ended. Reconnect shortly, since the server may be restarting.
       await new Promise((done) => setTimeout(done, 2000));
+      attempt.abort();
     }
   }
 
@@ -251,4 +254,17 @@ class LiveList {
       this.columns.map((field) => make('td', { class: 'cut column' }, formatValue(field, row[field] ?? ''))),
     );
   }
+}
+
+/**
+ * A broken stream has no message, whereas a query names the storage node or member that is down.
+ * @param {unknown} failure
+ * @param {AbortSignal} signal
+ */
+async function findCause(failure, signal) {
+  if (failure instanceof ApiError) return failure;
+  return queryRows('_time:1s | stats count()', {}, { signal }).then(
+    () => failure,
+    (error) => error,
+  );
 }

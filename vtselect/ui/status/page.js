@@ -132,11 +132,12 @@ function draw(body, status, retention, spanRate, otherWarnings) {
         [count(status.queries_running), small(' running')],
         `${count(status.queries_refused)} rejected, ${count(status.queries_slow)} slow since startup`,
       ),
-      figure(
-        'Retention',
-        status.retention_days === null ? 'ever' : [threeDigits(status.retention_days).replace(/\.0+$|(?<=\.\d)0$/, ''), small(' days')],
-        describeTimes(status.times),
-      ),
+      status.nodes.length > 0 &&
+        figure(
+          'Retention',
+          status.retention_days === null ? 'ever' : [threeDigits(status.retention_days).replace(/\.0+$|(?<=\.\d)0$/, ''), small(' days')],
+          describeTimes(status.times),
+        ),
       retention?.kinds.some(({ kept }) => kept !== 'whole') && storageFigure(retention),
       status.bin && trashFigure(status.bin, status.nodes.length > 1),
       status.nodes.length > 1 && replicaFigure(status),

@@ -53,7 +53,7 @@ export function completenessNotes(view, options) {
       const retry = button('Try again', () => void reload(), 'act');
       lines.push(make('p', { class: 'note warning' }, 'Storage could not be read completely; spans may be missing. ', retry));
     }
-    if (lost > 0 && !arriving && !truncation) {
+    if (lost > 0 && !arriving && !truncation && !partial) {
       const subjectText = lost === 1 ? '1 span references' : `${count(lost)} spans reference`;
       lines.push(
         make(
