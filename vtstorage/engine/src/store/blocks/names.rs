@@ -22,6 +22,16 @@ type ServiceSpanNames = HashSet<(Arc<str>, SpanName)>;
 
 impl BlockSet {
     pub(crate) fn remove_unused_names(&self, day: Date, tenant: TenantId) -> Result<(), StorageError> {
+        self.remove_names_before_deletion(day, tenant, &[])
+    }
+
+    /// Also removes the names that only the `obsolete` blocks use, which queries no longer read.
+    pub(crate) fn remove_names_before_deletion(
+        &self,
+        day: Date,
+        tenant: TenantId,
+        obsolete: &[BlockId],
+    ) -> Result<(), StorageError> {
         let current_partition = || self.heads.partitions().get(&day).cloned();
         let Some(view) = current_partition() else { return Ok(()) };
         let mut unused = ServiceSpanNames::new();
@@ -32,7 +42,7 @@ impl BlockSet {
                 names => unused.extend(names?.into_iter().map(|(name, _)| (service.clone(), name))),
             }
         }
-        let mut visited = HashSet::new();
+        let mut visited: HashSet<BlockId> = obsolete.iter().copied().collect();
         self.exclude_used_names(&view, tenant, &mut unused, &mut visited)?;
         if unused.is_empty() {
             return Ok(());

@@ -8,10 +8,10 @@ use crate::store::policy::variants::VariantSelector;
 use crate::store::rewrite::BlockEdit;
 use crate::store::setup::failpoint::Failpoint;
 use common_model::date::Date;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::StoredBlock;
+use vtstorage_format::block::{BlockId, StoredBlock};
 
 impl ExpiryWorker {
     /// Returns the blocks that are obsolete according to the current variants. Skips partitions that have left the
@@ -49,28 +49,38 @@ impl ExpiryWorker {
 
     /// Deletes those of `blocks` that are still obsolete. The known variants must date from after the blocks were
     /// created.
-    pub(crate) fn delete_obsolete(&self, blocks: Vec<Arc<StoredBlock>>) -> Result<(), StorageError> {
+    pub(crate) fn delete_obsolete(&self, mut blocks: Vec<Arc<StoredBlock>>) -> Result<(), StorageError> {
         // Holding the lock ensures that the index is not compacted on every pass of the `expiry` thread.
         let _pass_guard = self.lock_pass();
-        let mut days = BTreeSet::new();
-        let mut spans = 0;
         let is_obsolete = |block: &Arc<StoredBlock>| self.variants.get().for_day(block.day).is_obsolete(block.epoch());
-        for block in blocks.into_iter().filter(is_obsolete) {
+        blocks.retain(is_obsolete);
+        let mut days: BTreeMap<Date, Vec<BlockId>> = BTreeMap::new();
+        for block in &blocks {
             if !block.epoch().is_downsampled() {
                 self.mark_permanently_downsampled(block.day)?;
             }
-            days.insert(block.day);
+            days.entry(block.day).or_default().push(block.id);
+        }
+        // Names go first, because only a remaining block resumes the work after a crash. An error is returned last, so
+        // that it does not keep the blocks on disk.
+        let mut names_outcome = Ok(());
+        for (day, ids) in &days {
+            let tenants = self.heads.partitions().get(day).map(|view| view.catalog.tenants());
+            for tenant in tenants.unwrap_or_default() {
+                names_outcome = names_outcome.and(self.blocks.remove_names_before_deletion(*day, tenant, ids));
+            }
+        }
+        let mut spans = 0;
+        for block in blocks.into_iter().filter(is_obsolete) {
+            self.context.ensure_open()?;
             spans += self.rewrite(block, |_| Ok(BlockEdit::RemoveAll))?;
             self.context.hit_failpoint(Failpoint::VariantBlockDeleted)?;
         }
-        for day in days {
-            let view = self.heads.partitions().get(&day).cloned();
-            let tenants = view.map(|view| view.catalog.tenants()).unwrap_or_default();
-            (tenants.into_iter()).try_for_each(|tenant| self.blocks.remove_unused_names(day, tenant))?;
+        for day in days.keys() {
             tracing::info!(%day, "deleted the inactive copy (full or downsampled) of a partition");
         }
         self.context.counters.surplus_rows.add(spans);
-        Ok(())
+        names_outcome
     }
 
     /// Deletes the blocks of a downsampled variant that an earlier attempt left behind. No head may contain rows of it.
