@@ -16,9 +16,11 @@ use common_model::span::Span;
 use common_model::span::weight::is_in_sample;
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
-use common_plan::contract::{BatchWrite, SpanSink as _, WriteError};
+use common_plan::contract::{BatchWrite, QueryContext, SpanSink as _, WriteError, collect};
 use common_plan::query::traces::{SpanSetAggregate, SpanSetScalar, SpanSetStage, SummariesQuery};
-use common_plan::query::{Column, CompareOp, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
+use common_plan::query::{
+    CatalogQuery, Column, CompareOp, QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter, TraceOrder,
+};
 use futures::StreamExt as _;
 use std::path::Path;
 use std::sync::Arc;
@@ -392,6 +394,49 @@ async fn no_span_is_lost_or_duplicated_at_any_failpoint() {
             [(false, true); 2]
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dropped_names_are_removed_before_the_blocks_that_resume_the_work() {
+    async fn lists_rare_name(engine: &Engine) -> bool {
+        let query = CatalogQuery::Operations {
+            service: "".into(),
+            kind: None,
+        };
+        let result = collect(
+            engine,
+            QueryPlan::catalog(TenantId(0), query),
+            QueryContext::unlimited(),
+        )
+        .await;
+        let QueryResult::Operations(operations) = result.unwrap() else {
+            panic!("no operations")
+        };
+        assert!(operations.iter().any(|operation| &*operation.name == "step"));
+        operations.iter().any(|operation| &*operation.name == "rare")
+    }
+    let is_dropped =
+        |trace: u64| !has_failed(trace) && !crosses_midnight(trace) && !is_in_sample(&trace_id(trace), ONE_IN);
+    let trace = (0..TRACE_COUNT).find(|trace| start_day(*trace) == DAY && is_dropped(*trace));
+    let rare = Span {
+        name: "rare".into(),
+        ..span(trace.unwrap(), 3)
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let service = open_with_spans(dir.path()).await;
+    write(&service.engine, TenantId(0), &[rare]).await.unwrap();
+    run_until_idle(&service).await.unwrap();
+    assert!(lists_rare_name(&service.engine).await);
+    service.engine.shutdown().await.unwrap();
+    drop(service);
+
+    let service = open(dir.path(), FailpointConfig::failing(Failpoint::VariantBlockDeleted, 1));
+    service.submit(DownsamplingRequest::Confirm { day: DAY }).await.unwrap();
+    run_until_idle(&service).await.unwrap_err();
+    service.engine.shutdown().await.unwrap();
+    drop(service);
+
+    assert!(!lists_rare_name(&open(dir.path(), FailpointConfig::default()).engine).await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
