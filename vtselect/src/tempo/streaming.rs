@@ -33,6 +33,16 @@ impl StreamingQuerier {
             .accept_compressed(CompressionEncoding::Gzip)
             .accept_compressed(CompressionEncoding::Zstd)
     }
+
+    /// Tempo's messages cannot name a missing member, so the metadata has to, and waits for the first message.
+    async fn respond<T: Send + 'static>(&self, messages: TempoResponseStream<T>) -> Response<TempoResponseStream<T>> {
+        if self.0.runner.federation().remote_member_names().is_empty() {
+            return Response::new(messages);
+        }
+        let mut rest = messages.fuse();
+        let first = rest.next().await;
+        Response::new(stream::iter(first).chain(rest).boxed())
+    }
 }
 
 type TempoResponseStream<T> = BoxStream<'static, Result<T, Status>>;
@@ -72,7 +82,7 @@ impl service::StreamingQuerier for StreamingQuerier {
         });
         let messages = responses
             .map_ok(|response| stream::iter(message_split::split_search_response(response).into_iter().map(Ok)));
-        Ok(Response::new(messages.try_flatten().boxed()))
+        Ok(self.respond(messages.try_flatten().boxed()).await)
     }
 
     async fn search_tags(
@@ -81,9 +91,8 @@ impl service::StreamingQuerier for StreamingQuerier {
     ) -> Result<Response<Self::SearchTagsStream>, Status> {
         let api = self.0.clone();
         let call = tag_names_call(&request, "SearchTags")?;
-        Ok(single_message_stream(async move {
-            Ok(handlers::list_tag_names(&api, &call).await?.0)
-        }))
+        let message = async move { Ok(handlers::list_tag_names(&api, &call).await?.0) };
+        Ok(self.respond(single_message_stream(message)).await)
     }
 
     async fn search_tags_v2(
@@ -92,9 +101,8 @@ impl service::StreamingQuerier for StreamingQuerier {
     ) -> Result<Response<Self::SearchTagsV2Stream>, Status> {
         let api = self.0.clone();
         let call = tag_names_call(&request, "SearchTagsV2")?;
-        Ok(single_message_stream(async move {
-            Ok(handlers::list_tag_names_by_scope(&api, &call).await?.0)
-        }))
+        let message = async move { Ok(handlers::list_tag_names_by_scope(&api, &call).await?.0) };
+        Ok(self.respond(single_message_stream(message)).await)
     }
 
     async fn search_tag_values(
@@ -104,9 +112,8 @@ impl service::StreamingQuerier for StreamingQuerier {
         let api = self.0.clone();
         let call = tag_values_call(&request, "SearchTagValues")?;
         let tag = request.into_inner().tag_name;
-        Ok(single_message_stream(async move {
-            Ok(handlers::list_tag_values(&api, &call, &tag).await?.0)
-        }))
+        let message = async move { Ok(handlers::list_tag_values(&api, &call, &tag).await?.0) };
+        Ok(self.respond(single_message_stream(message)).await)
     }
 
     async fn search_tag_values_v2(
@@ -116,9 +123,8 @@ impl service::StreamingQuerier for StreamingQuerier {
         let api = self.0.clone();
         let call = tag_values_call(&request, "SearchTagValuesV2")?;
         let tag = request.into_inner().tag_name;
-        Ok(single_message_stream(async move {
-            Ok(handlers::list_typed_tag_values(&api, &call, &tag).await?.0)
-        }))
+        let message = async move { Ok(handlers::list_typed_tag_values(&api, &call, &tag).await?.0) };
+        Ok(self.respond(single_message_stream(message)).await)
     }
 
     async fn metrics_query_range(
@@ -159,18 +165,17 @@ impl service::StreamingQuerier for StreamingQuerier {
         ];
         let api = self.0.clone();
         let call = TempoCall::from_grpc(&request, "MetricsQueryInstant", &params)?;
-        Ok(single_message_stream(async move {
-            metrics::query_instant(&api, &call).await
-        }))
+        let message = async move { metrics::query_instant(&api, &call).await };
+        Ok(self.respond(single_message_stream(message)).await)
     }
 }
 
 /// Returns a stream of one message, which is computed when the stream is first polled.
 fn single_message_stream<T: 'static>(
     response: impl Future<Output = Result<T, TempoApiError>> + Send + 'static,
-) -> Response<TempoResponseStream<T>> {
+) -> TempoResponseStream<T> {
     let response = async { response.await.map_err(Status::from) };
-    Response::new(stream::once(response).boxed())
+    stream::once(response).boxed()
 }
 
 fn tag_names_call(request: &Request<SearchTagsRequest>, method: &str) -> Result<TempoCall, TempoApiError> {

@@ -50,7 +50,10 @@ impl NamedView {
         let mut params: BTreeMap<String, String> = url.query_pairs().into_owned().collect();
         // A copied link names its tenant. A view always opens in the current one, so that it can serve several.
         let link_tenant = params.remove("tenant").unwrap_or_else(|| "*".to_owned());
-        let patterns = entry.tenants.clone().unwrap_or_else(|| vec![link_tenant]);
+        let patterns = entry
+            .tenants
+            .clone()
+            .unwrap_or_else(|| link_tenant.split(',').map(str::to_owned).collect());
         if patterns.is_empty() {
             return Err("tenants must not be empty".to_owned());
         }

@@ -185,8 +185,7 @@ fn nobody_reads_a_remote_tenant_that_the_member_denies() {
         }
         for user in [owner(), with_tenants("auditor", "1:0|2:0")] {
             let response = check.send_as(&user, probe).await;
-            // A live tail resets its stream, which may discard the message.
-            if probe.method != "ENDLESS" && !String::from_utf8_lossy(&response.bytes).contains(MEMBER) {
+            if !String::from_utf8_lossy(&response.bytes).contains(MEMBER) {
                 check.record_failure(probe, "the member is not named", &response);
             }
         }

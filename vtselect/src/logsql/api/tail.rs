@@ -14,6 +14,7 @@ use bytes::Bytes;
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
 use common_plan::contract::CancelOnDrop;
+use common_plan::query::{CatalogQuery, QueryPlan};
 use futures::{StreamExt as _, stream};
 use hashbrown::HashMap;
 use std::sync::Arc;
@@ -71,6 +72,13 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
         .runner
         .begin_unbounded(request.args.tenant, request.query_request()?);
     let guard = session.cancel_guard();
+    if session.has_remote_members() {
+        // Once the stream has begun, neither its status nor its headers can name a missing member.
+        let _permit = api.runner.acquire_permit(request.args.tenant, session.scope()).await?;
+        session
+            .execute(QueryPlan::catalog(request.args.tenant, CatalogQuery::Services))
+            .await?;
+    }
     let context = LogsqlRequestContext {
         tenant: request.args.tenant,
         now: request.eval_time.saturating_sub(1),
