@@ -353,6 +353,11 @@ async fn show_status(
         }
         storage => storage?,
     };
+    for member in &members {
+        if let Some(error) = &member.error {
+            erase::print_status(&format!("Warning: member {} cannot be read: {error}", member.name));
+        }
+    }
     print(&federation::add_to_status(&storage, &members)?, arguments.json, out)
 }
 

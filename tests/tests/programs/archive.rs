@@ -277,8 +277,11 @@ fn copies_and_erasures_name_the_members_that_they_do_not_cover() {
     let live = live_options(&folder, &archive.url(""), &member).start();
     send(&live, TRACE, 1, now());
     send(&remote, TRACE, 2, now());
-    assert_response(add(&live, TRACE), 409, "1 in member eu");
-    assert_response(live.get(&format!("/select/archive/{TRACE}")), 409, "1 in member eu");
+    let uncovered = r#""uncovered_members":["eu"]"#;
+    assert_response(add(&live, TRACE), 200, uncovered);
+    assert_response(live.get(&format!("/select/archive/{TRACE}")), 200, uncovered);
+    let jaeger_response = live.post(&format!("/select/jaeger/api/archive/{TRACE}"), "text/plain", b"");
+    assert_response(jaeger_response, 409, "the others in: eu");
     assert_eq!(trace_span_count(&archive, TRACE), 1);
     let output = run_vtctl(&live, &["erase", "traces", "--trace", OTHER_TRACE]);
     assert!(output.contains("federation members: eu"), "{output}");

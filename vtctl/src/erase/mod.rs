@@ -199,7 +199,7 @@ impl<W: Write> EraseCommand<'_, W> {
         // Only the response to the submission has this.
         let uncovered = std::mem::take(&mut record.uncovered);
         print_status(&format!(
-            "Erasure request {number} was accepted. It continues if you stop vtctl: check it with `vtctl erase show {number}`."
+            "Erasure request {number} was accepted. It continues if you stop vtctl: check it with `vtctl erase show {number}` and the same --tenant."
         ));
         let mut printed = Vec::new();
         let mut last_response_at = Instant::now();
@@ -279,7 +279,7 @@ impl<W: Write> EraseCommand<'_, W> {
 }
 
 /// Prints to stderr, because scripts parse stdout.
-fn print_status(line: &str) {
+pub(crate) fn print_status(line: &str) {
     // A failed write to stderr must not stop the command.
     let _ = writeln!(io::stderr(), "{line}");
 }

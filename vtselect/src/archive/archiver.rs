@@ -54,11 +54,19 @@ impl Archiver {
         outcome
     }
 
+    /// Like [`Self::add`], for APIs whose successful response cannot name the members with further spans.
+    pub(crate) async fn add_whole(&self, caller: &ArchiveCaller, id: TraceId) -> Result<(), ArchiveApiError> {
+        match self.add(caller, id).await?.uncovered_members.as_slice() {
+            [] => Ok(()),
+            members => Err(uncovered_error(members)),
+        }
+    }
+
     pub(super) async fn show(&self, caller: &ArchiveCaller, id: TraceId) -> Result<ArchivedTrace, ArchiveApiError> {
         let operation = self.operation(caller, id)?;
         let (spans, archived) = operation.synchronize(&[]).await?;
-        let archived = archived.ok_or_else(|| ArchiveApiError::not_found("the trace is not archived"))?;
-        operation.check_other_members(&spans).await?;
+        let mut archived = archived.ok_or_else(|| ArchiveApiError::not_found("the trace is not archived"))?;
+        archived.uncovered_members = operation.uncovered_members(&spans).await?;
         Ok(archived)
     }
 
@@ -101,8 +109,15 @@ impl ArchiveOperation<'_> {
     async fn add(&self) -> Result<ArchivedTrace, ArchiveApiError> {
         let live = self.read(self.tenant, MemberSelection::Local).await?;
         let (spans, archived) = self.synchronize(&live).await?;
-        self.check_other_members(&spans).await?;
-        archived.ok_or_else(|| ArchiveApiError::not_found("trace not found"))
+        let uncovered_members = self.uncovered_members(&spans).await?;
+        match archived {
+            Some(archived) => Ok(ArchivedTrace {
+                uncovered_members,
+                ..archived
+            }),
+            None if uncovered_members.is_empty() => Err(ArchiveApiError::not_found("trace not found")),
+            None => Err(uncovered_error(&uncovered_members)),
+        }
     }
 
     async fn read(&self, tenant: TenantId, members: MemberSelection) -> Result<Vec<Span>, QueryError> {
@@ -133,37 +148,35 @@ impl ArchiveOperation<'_> {
                 trace_id: self.id.to_string(),
                 spans: spans.len() as u64,
                 expires_on: last_day.map(|day| day.saturating_add(1).to_string()),
+                uncovered_members: Vec::new(),
             });
         }
         session.mark_completed();
         Ok((spans, summary))
     }
 
-    /// Fails if the trace, as users of this deployment see it, has spans that only other members store.
-    async fn check_other_members(&self, archived: &[Span]) -> Result<(), ArchiveApiError> {
+    /// Returns the members that have spans of the trace beyond `archived`.
+    async fn uncovered_members(&self, archived: &[Span]) -> Result<Vec<String>, QueryError> {
         let members = self.runner.federation().remote_member_names();
         let mut reads = Vec::new();
         for member in &members {
             reads.push(self.read(self.caller.tenant, MemberSelection::Named(vec![member.clone()])));
         }
         let fragments = try_join_all(reads).await?;
-        let mut gaps = Vec::new();
-        for (member, spans) in members.iter().zip(&fragments) {
-            let missing = count_missing(spans, archived);
-            if missing > 0 {
-                gaps.push(format!("{missing} in member {member}"));
-            }
-        }
-        if gaps.is_empty() {
-            return Ok(());
-        }
-        let message = format!(
-            "this deployment archives only its own spans of the trace ({}), and not the {}: archive the trace there too",
-            archived.len(),
-            gaps.join(" and the ")
-        );
-        Err(ArchiveApiError::new(StatusCode::CONFLICT, message))
+        let uncovered = members
+            .into_iter()
+            .zip(fragments)
+            .filter(|(_, spans)| count_missing(spans, archived) > 0);
+        Ok(uncovered.map(|(member, _)| member).collect())
     }
+}
+
+fn uncovered_error(members: &[String]) -> ArchiveApiError {
+    let message = format!(
+        "this deployment archives only its own spans of the trace; archive the others in: {}",
+        members.join(", ")
+    );
+    ArchiveApiError::new(StatusCode::CONFLICT, message)
 }
 
 /// A successful write proves nothing, because a tombstone drops spans silently.

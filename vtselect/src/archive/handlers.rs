@@ -38,7 +38,6 @@ pub(crate) fn router(archiver: Arc<Archiver>) -> Router {
         (status = 200, description = "The copy in the archive.", body = ArchivedTrace),
         PlainTextErrors,
         (status = 404, description = "The trace is not archived, or no archive is configured.", body = String),
-        (status = 409, description = "Other members of the federation have further spans.", body = String),
     )
 )]
 async fn show(
@@ -63,7 +62,7 @@ async fn show(
         (status = 200, description = "The copy in the archive.", body = ArchivedTrace),
         PlainTextErrors,
         (status = 404, description = "The trace does not exist, or no archive is configured.", body = String),
-        (status = 409, description = "The archive dropped spans, or other members have further spans.", body = String),
+        (status = 409, description = "The archive dropped spans, or only other members have the trace.", body = String),
     )
 )]
 async fn add(

@@ -33,7 +33,7 @@ pub(super) enum MemberFailure {
     MissingPermission(&'static str),
     #[error("its credentials lack the federate permission for this tenant (status 403)")]
     TenantDenied,
-    #[error("it runs an older release; federation needs 0.6.0 or later")]
+    #[error("it runs an older release than 0.6.0, or its URL has a wrong path")]
     NoFederation,
     #[error("it runs a release that does not support this query; upgrade it")]
     UnsupportedPlan,

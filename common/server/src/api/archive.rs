@@ -13,4 +13,7 @@ pub struct ArchivedTrace {
     /// `2028-12-20`. `null` if the archive did not report its retention.
     #[schema(required)]
     pub expires_on: Option<String>,
+    /// The members of the federation that have further spans of the trace. Each must archive its own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub uncovered_members: Vec<String>,
 }

@@ -58,6 +58,18 @@ fn find_list(headers: &HeaderMap) -> Option<(&[u8], &'static str)> {
         })
 }
 
+/// True for a list that was shortened to one id, other than that of the numeric headers. Like any name, it is ignored
+/// without a tenants file.
+fn has_id_as_name(headers: &HeaderMap) -> bool {
+    let names = NAME_HEADERS
+        .into_iter()
+        .filter_map(|header| headers.get(header)?.to_str().ok());
+    let mut ids = names
+        .filter(|name| name.contains(':'))
+        .filter_map(|name| name.parse::<TenantId>().ok());
+    ids.any(|id| tenant_from_headers(headers) != Ok(id))
+}
+
 pub(crate) fn has_tenant_list(headers: &HeaderMap) -> bool {
     find_list(headers).is_some()
 }
@@ -71,7 +83,12 @@ pub(crate) fn parse_tenant_list(
     tenants: Option<&TenantRegistry>,
 ) -> Result<TenantList, TenantError> {
     let Some((value, label)) = find_list(headers) else {
-        return Ok(TenantList::Absent);
+        let is_ignored = tenants.is_none() && has_id_as_name(headers);
+        return Ok(if is_ignored {
+            TenantList::Ignored
+        } else {
+            TenantList::Absent
+        });
     };
     // Without a file, names are ignored, so clients that were set up for Tempo keep working.
     let unresolved = |error: TenantError| match tenants {

@@ -54,7 +54,7 @@ impl QueryService for JaegerV2Service {
         }
         let id = shared::trace_id_from_bytes(&request.get_ref().trace_id)?;
         let caller = ArchiveCaller::from_grpc(&request)?;
-        self.0.archiver.add(&caller, id).await?;
+        self.0.archiver.add_whole(&caller, id).await?;
         Ok(Response::new(ArchiveTraceResponse::default()))
     }
 

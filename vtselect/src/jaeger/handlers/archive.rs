@@ -25,6 +25,6 @@ pub(crate) async fn archive(
     }
     let to_jaeger_error = |error: ArchiveApiError| -> JaegerApiError { error.into_format() };
     let caller = ArchiveCaller::from_parts(&parts).map_err(to_jaeger_error)?;
-    api.archiver.add(&caller, id).await.map_err(to_jaeger_error)?;
+    api.archiver.add_whole(&caller, id).await.map_err(to_jaeger_error)?;
     call.respond_with_json(&api, false, |out| out.append(SUCCESS))
 }

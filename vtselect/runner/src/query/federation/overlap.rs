@@ -3,7 +3,7 @@
 
 use super::fanout::Fanout;
 use super::members::MemberCall;
-use super::targets::Target;
+use super::targets::{self, Target};
 use common_model::ids::TenantId;
 use common_model::time::TimeRange;
 use common_plan::contract::{CaveatReason, PlanOptions, QueryContext, QueryError, TraceSizeLimit};
@@ -91,11 +91,7 @@ fn detach(fanout: &Fanout) -> Fanout {
         ..PlanOptions::default()
     };
     Fanout {
-        targets: fanout
-            .targets
-            .iter()
-            .map(|target| Arc::new(target.detached()))
-            .collect(),
+        targets: targets::detached(&fanout.targets),
         context: QueryContext::new(CHECK_TIMEOUT, MAX_CHECK_BYTES).with_options(options),
         call: MemberCall::default(),
         ..*fanout

@@ -78,22 +78,24 @@ pub(super) fn select(
     Ok(targets)
 }
 
+/// Returns the same targets without the state of their request.
+pub(super) fn detached(targets: &[Arc<Target>]) -> Vec<Arc<Target>> {
+    let shared = Arc::<SharedState>::default();
+    let detach = |target: &Arc<Target>| Target {
+        member: target.member.clone(),
+        tenant: target.tenant,
+        failures: Mutex::default(),
+        shared: shared.clone(),
+    };
+    targets.iter().map(detach).map(Arc::new).collect()
+}
+
 /// True if the caller removes duplicate spans from the result, which may then come from all mirrors and times.
 pub(super) fn reads_all_copies(plan: &QueryPlan, call: &MemberCall) -> bool {
     call.is_lookup && matches!(plan.shape, QueryShape::TracesById(_) | QueryShape::Rows(_))
 }
 
 impl Target {
-    /// Returns the same target without the state of its request.
-    pub(super) fn detached(&self) -> Self {
-        Self {
-            member: self.member.clone(),
-            tenant: self.tenant,
-            failures: Mutex::default(),
-            shared: Arc::default(),
-        }
-    }
-
     /// Returns `plan` for the member's window, or `None` if the member has nothing to contribute.
     pub(super) fn clip(&self, plan: &QueryPlan, context: &QueryContext) -> Option<QueryPlan> {
         let start = plan.range.start;
