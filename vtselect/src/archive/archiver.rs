@@ -10,7 +10,7 @@ use common_model::span::Span;
 use common_plan::contract::QueryError;
 use common_plan::query::{QueryPlan, QueryResult};
 use common_server::api::archive::ArchivedTrace;
-use common_server::running_queries::MemberSelection;
+use common_server::tenancy::MemberSelection;
 use futures::future::try_join_all;
 use std::collections::HashSet;
 use std::sync::{Arc, OnceLock};

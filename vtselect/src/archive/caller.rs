@@ -8,8 +8,8 @@ use axum::http::{Extensions, HeaderMap, StatusCode, Uri};
 use common_model::ids::TenantId;
 use common_server::access::{Permission, Principal, is_cross_site};
 use common_server::audit::AuditContext;
-use common_server::running_queries::{MemberSelection, QueryCaller};
-use common_server::tenancy::tenant_from_headers;
+use common_server::running_queries::QueryCaller;
+use common_server::tenancy::{MemberSelection, tenant_from_headers};
 use vtselect_runner::query::{QueryRequest, ResultKind};
 
 /// The client of a request to the archive API.

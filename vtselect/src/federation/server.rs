@@ -17,8 +17,8 @@ use common_plan::wire::WireSchema;
 use common_server::access::{Permission, Principal};
 use common_server::rpc::proto::{AnswerEnd, AnswerFrame};
 use common_server::rpc::{MAX_MESSAGE_BYTES, messages, result_frames};
-use common_server::running_queries::{QueryCaller, QueryScope};
-use common_server::tenancy::tenant_from_headers;
+use common_server::running_queries::QueryCaller;
+use common_server::tenancy::{QueryScope, tenant_from_headers};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use prost::Message as _;
 use std::convert::Infallible;
@@ -143,7 +143,7 @@ async fn execute(
         allow_partial: None,
     };
     let tenant = plan.plan.tenant;
-    let session = service.runner.begin(tenant, Some(plan.time_limit), request).await?;
+    let session = service.runner.begin_forwarded(tenant, plan.time_limit, request).await?;
     tokio::select! {
         outcome = send_result(service, &session, plan, sender) => outcome,
         error = session.context().ended() => Err(error),

@@ -470,7 +470,8 @@ mod tests {
     use crate::prometheus::testing::api_with_huge_trace;
     use common_memory_store::MemoryStore;
     use common_plan::query::graph::ServiceGraphQuery;
-    use common_server::running_queries::{MemberSelection, QueryCaller};
+    use common_server::running_queries::QueryCaller;
+    use common_server::tenancy::MemberSelection;
     use vtselect_runner::query::ResultKind;
 
     #[tokio::test]

@@ -20,8 +20,8 @@ use common_server::api::retention_rules::{
     RulesTrialBody, RulesTrialResponse, SetRulesBody,
 };
 use common_server::audit::AuditContext;
-use common_server::running_queries::{QueryCaller, QueryScope};
-use common_server::tenancy::tenant_from_headers;
+use common_server::running_queries::QueryCaller;
+use common_server::tenancy::{QueryScope, tenant_from_headers};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use vtselect_runner::http::openapi::PlainTextErrors;

@@ -11,7 +11,7 @@ use common_model::span::Span;
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::QueryPlan;
 use common_plan::schedule::QueryThreadPool;
-use common_server::running_queries::{MemberSelection, QueryScope};
+use common_server::tenancy::{MemberSelection, QueryScope};
 use futures::{StreamExt as _, stream};
 use serde_json::Value;
 use std::sync::atomic::{AtomicUsize, Ordering};

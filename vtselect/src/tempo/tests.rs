@@ -25,7 +25,7 @@ use common_plan::contract::{BatchWrite, QueryContext, QueryError, QueryResultStr
 use common_plan::query::QueryPlan;
 use common_plan::schedule::QueryThreadPool;
 use common_server::http::ServerLifecycle;
-use common_server::running_queries::QueryScope;
+use common_server::tenancy::QueryScope;
 use futures::StreamExt as _;
 use serde_json::{Value, json};
 use std::sync::Arc;

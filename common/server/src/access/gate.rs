@@ -23,7 +23,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Admits or rejects the requests of one listener. In an admitted request, only the `AccountID` and `ProjectID` headers
-/// and the [query scope](crate::running_queries::QueryScope) identify tenants, and the user is authorized for each.
+/// and the [query scope](crate::tenancy::QueryScope) identify tenants, and the user is authorized for each.
 pub struct AuthGate {
     permissions: RoutePermissions,
     /// `None` if authentication is disabled, in which case the gate grants every permission.

@@ -43,7 +43,7 @@ pub enum AccessRequirement {
     /// shows or changes: see [`super::AdminScope`].
     Permission(Permission),
     /// Requires [`Permission::Select`] in each tenant. Only such a request may read several tenants, or the members of
-    /// a federation: see [`crate::running_queries::QueryScope`].
+    /// a federation: see [`crate::tenancy::QueryScope`].
     MultiTenantSelect,
     /// Requires [`Permission::Admin`]. Harmless, so anyone may request it if no users are configured.
     Maintenance,

@@ -2,8 +2,9 @@
 
 use super::permissions::{AccessRequirement, Permission};
 use super::rejection::AuthRejection;
-use crate::running_queries::{MemberSelection, QueryScope, ScopeError};
-use crate::tenancy::{IgnoredTenantList, TenantList, TenantRegistry, parse_tenant_list};
+use crate::tenancy::{
+    IgnoredTenantList, MemberSelection, QueryScope, ScopeError, TenantList, TenantRegistry, parse_tenant_list,
+};
 use axum::http::{Extensions, HeaderMap, Uri};
 use common_model::ids::TenantId;
 

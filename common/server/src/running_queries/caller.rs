@@ -1,9 +1,8 @@
 //! Identifies the caller of a query.
 
-use super::QueryScope;
 use crate::access::{Permission, Principal, UserName};
 use crate::http::PeerAddr;
-use crate::tenancy::TenantPattern;
+use crate::tenancy::{QueryScope, TenantPattern};
 use axum::http::Extensions;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -3,11 +3,9 @@
 
 mod caller;
 mod routes;
-mod scope;
 
 pub use caller::QueryCaller;
 pub use routes::{queries_openapi, queries_router};
-pub use scope::{MEMBERS_PARAM, MemberSelection, QueryScope, ScopeError};
 
 use crate::api::queries::RunningQueryInfo;
 use common_model::ids::TenantId;

@@ -7,6 +7,7 @@ mod headers;
 mod limiter;
 mod pattern;
 mod rates;
+mod scope;
 mod token_bucket;
 
 pub use config::{TenancyError, TenantConfig};
@@ -18,3 +19,4 @@ pub(crate) use headers::{TenantList, has_tenant_list, parse_tenant_list};
 pub use limiter::{LimitReached, TenantLimiter, TenantQueryPermit};
 pub use pattern::{TenantPattern, TenantPatternError};
 pub use rates::ClusterRateUsage;
+pub use scope::{MEMBERS_PARAM, MemberSelection, QueryScope, ScopeError};

@@ -8,7 +8,7 @@ use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
 use common_plan::contract::{CaveatReason, PlanHints, PlanOptions, QueryContext, QueryError, collect};
 use common_plan::query::{QueryPlan, TraceOrder};
-use common_server::running_queries::MemberSelection;
+use common_server::tenancy::MemberSelection;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

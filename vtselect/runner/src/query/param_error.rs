@@ -1,6 +1,6 @@
 //! Errors in the parameters of a request, for the APIs that need not copy the messages of another product.
 
-use common_server::running_queries::ScopeError;
+use common_server::tenancy::ScopeError;
 use std::fmt::Display;
 
 /// A request parameter is invalid. Every API responds to this with status 400.

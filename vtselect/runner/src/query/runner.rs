@@ -16,8 +16,8 @@ use common_plan::contract::{
 };
 use common_plan::query::{QueryPlan, QueryResult, QueryShape};
 use common_plan::schedule::QueryThreadPool;
-use common_server::running_queries::{MEMBERS_PARAM, MemberSelection, QueryCaller, QueryScope, RunningQueries};
-use common_server::tenancy::TenantLimiter;
+use common_server::running_queries::{QueryCaller, RunningQueries};
+use common_server::tenancy::{MEMBERS_PARAM, MemberSelection, QueryScope, TenantLimiter};
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
@@ -37,6 +37,9 @@ pub struct QueryRunner {
     pool: Arc<QueryThreadPool>,
     queries: Arc<RunningQueries>,
     admission: QueryAdmission,
+    /// For the plans of other deployments. If two members query each other, their requests could otherwise take all
+    /// permits and wait for each other's plans.
+    forwarded_admission: QueryAdmission,
     memory: Arc<QueryMemoryPool>,
     body_memory: Arc<QueryMemoryPool>,
     max_duration: Duration,
@@ -142,6 +145,7 @@ impl QueryRunner {
             pool,
             queries: RunningQueries::new(),
             admission: QueryAdmission::new(options.max_concurrent, options.max_queue_duration),
+            forwarded_admission: QueryAdmission::new(options.max_concurrent, options.max_queue_duration),
             body_memory: Arc::new(new_body_memory(&memory)),
             memory: Arc::new(memory),
             max_duration: options.max_duration,
@@ -293,7 +297,10 @@ impl QueryRunner {
     ) -> Result<QuerySession, QueryError> {
         let timeout = timeout.map_or(self.max_duration, |timeout| timeout.min(self.max_duration));
         let mut session = self.new_session(tenant, timeout, request);
-        session.permit = Some(self.admit(tenant, &session.scope, &session.context).await?);
+        session.permit = Some(
+            self.admit(&self.admission, tenant, &session.scope, &session.context)
+                .await?,
+        );
         Ok(session)
     }
 
@@ -311,6 +318,21 @@ impl QueryRunner {
         Ok(session)
     }
 
+    /// Like [`Self::begin`], for a plan of another deployment.
+    pub async fn begin_forwarded(
+        &self,
+        tenant: TenantId,
+        timeout: Duration,
+        request: QueryRequest,
+    ) -> Result<QuerySession, QueryError> {
+        let mut session = self.new_session(tenant, timeout.min(self.max_duration), request);
+        let permit = self
+            .admit(&self.forwarded_admission, tenant, &session.scope, &session.context)
+            .await?;
+        session.permit = Some(permit);
+        Ok(session)
+    }
+
     /// Like [`Self::begin`], but without a deadline or permit, for requests that last as long as the client stays
     /// connected. Each polling round needs its own permit ([`Self::acquire_permit`]), so that a request that waits for
     /// new data does not block others.
@@ -324,7 +346,7 @@ impl QueryRunner {
     /// [`QueryError::Overloaded`] if no permit becomes available in time.
     pub async fn acquire_permit(&self, tenant: TenantId, scope: &QueryScope) -> Result<AdmissionPermit, QueryError> {
         let context = QueryContext::new(self.max_duration, 0);
-        self.admit(tenant, scope, &context).await
+        self.admit(&self.admission, tenant, scope, &context).await
     }
 
     /// Creates a session without a permit and registers it as a running query. Its timeout starts now.
@@ -389,11 +411,12 @@ impl QueryRunner {
     /// Waits for admission, first under the concurrency limit of each tenant and then under the global one.
     async fn admit(
         &self,
+        admission: &QueryAdmission,
         tenant: TenantId,
         scope: &QueryScope,
         context: &QueryContext,
     ) -> Result<AdmissionPermit, QueryError> {
-        let queue_timeout = self.admission.queue_timeout(context);
+        let queue_timeout = admission.queue_timeout(context);
         let deadline = tokio::time::Instant::now() + queue_timeout;
         let mut tenant_permits = Vec::new();
         if let Some(quotas) = &self.quotas {
@@ -408,7 +431,7 @@ impl QueryRunner {
             }
         }
         tokio::select! {
-            permit = self.admission.acquire(tenant, context, tenant_permits, deadline) => permit,
+            permit = admission.acquire(tenant, context, tenant_permits, deadline) => permit,
             error = context.ended() => Err(error),
         }
     }
@@ -644,6 +667,19 @@ mod tests {
         // The later query gets the tenant's permit when the first one times out.
         let (_, waited) = tokio::join!(rejected(), later);
         assert!(waited < Duration::from_secs(11), "{waited:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn forwarded_plans_wait_only_for_each_other() {
+        let (runner, _contexts) = hanging_runner(QueryRunnerOptions {
+            max_concurrent: 1,
+            max_queue_duration: Duration::from_secs(1),
+            ..options()
+        });
+        let _own = runner.begin(TenantId::default(), None, request()).await.unwrap();
+        let begin = || runner.begin_forwarded(TenantId::default(), Duration::MAX, request());
+        let _forwarded = begin().await.unwrap();
+        assert!(matches!(begin().await, Err(QueryError::Overloaded(_))));
     }
 
     #[tokio::test(start_paused = true)]

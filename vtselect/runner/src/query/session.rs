@@ -17,7 +17,8 @@ use common_plan::contract::{
 };
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, ScanStats};
 use common_plan::schedule::QueryThreadPool;
-use common_server::running_queries::{MemberSelection, QueryScope, RunningQueryGuard};
+use common_server::running_queries::RunningQueryGuard;
+use common_server::tenancy::{MemberSelection, QueryScope};
 use futures::TryStreamExt as _;
 use metrics::counter;
 use parking_lot::Mutex;

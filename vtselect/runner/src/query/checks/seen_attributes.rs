@@ -4,7 +4,7 @@
 use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::Column;
-use common_server::running_queries::QueryScope;
+use common_server::tenancy::QueryScope;
 use quick_cache::sync::Cache;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, RandomState};

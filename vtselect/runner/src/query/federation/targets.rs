@@ -8,7 +8,7 @@ use common_model::time::TimeRange;
 use common_plan::contract::{CaveatReason, QueryContext, QueryError, QueryResultStream};
 use common_plan::query::traces::SearchRange;
 use common_plan::query::{QueryPlan, QueryShape};
-use common_server::running_queries::{MemberSelection, QueryScope};
+use common_server::tenancy::{MemberSelection, QueryScope};
 use futures::future::{join_all, ready};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
