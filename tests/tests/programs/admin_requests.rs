@@ -23,6 +23,9 @@ const OPEN_ROUTES: &[&str] = &[
     "/internal/snapshot/list",
     "/select/ui/session",
     "/select/logsql",
+    "/select/plan",
+    // Like ingestion, it only adds spans.
+    "/select/archive/{trace_id}",
     // Ingestion from exporters whose URL has no path, and from Zipkin clients, which may use any path.
     "/",
     "/{*path}",

@@ -70,7 +70,7 @@ fn has_id_as_name(headers: &HeaderMap) -> bool {
     ids.any(|id| tenant_from_headers(headers) != Ok(id))
 }
 
-pub(crate) fn has_tenant_list(headers: &HeaderMap) -> bool {
+pub(super) fn has_tenant_list(headers: &HeaderMap) -> bool {
     find_list(headers).is_some()
 }
 

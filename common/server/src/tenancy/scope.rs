@@ -1,6 +1,6 @@
 //! The data that a request reads in addition to its first tenant in this deployment.
 
-use crate::tenancy::has_tenant_list;
+use super::headers::has_tenant_list;
 use axum::http::{HeaderMap, Uri};
 use common_model::ids::TenantId;
 

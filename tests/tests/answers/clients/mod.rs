@@ -69,6 +69,10 @@ const ROUTES_COVERED_ELSEWHERE: &[(&str, &[&str])] = &[
         &["/select/buildinfo", "/select/tenant_ids"],
     ),
     ("`vtctl preview-alerts`", &["/select/alerts/preview"]),
+    (
+        "other deployments and `vtctl`, in the tests of federation and the archive",
+        &["/select/plan", "/select/federation", "/select/archive/{trace_id}"],
+    ),
     ("operators", &["/internal/queries", "/internal/queries/end"]),
     (
         "`vtctl export`, whose files DuckDB reads in `tests/e2e`",

@@ -217,8 +217,9 @@ async fn grpc_uses_the_same_tenants_and_permissions_as_http() {
     let multi_tenant_client = server.with_headers(&[multi_tenant_reader, ("X-Scope-OrgID", "beta|alpha")]);
     let found = multi_tenant_client.get_json("/select/tempo/api/search?q={}");
     assert_eq!(found["traces"].as_array().unwrap().len(), 2);
-    // Other APIs accept only one tenant per request.
-    assert_eq!(multi_tenant_client.get("/select/jaeger/api/services").0, 400);
+    assert_eq!(multi_tenant_client.get("/select/jaeger/api/services").0, 200);
+    // Storage usage covers only one tenant per request.
+    assert_eq!(multi_tenant_client.get("/select/usage").0, 400);
     for (headers, code) in [
         (vec![reader, ("x-scope-orgid", "alpha|beta")], Code::PermissionDenied),
         (vec![reader, ("x-scope-orgid", "beta")], Code::PermissionDenied),

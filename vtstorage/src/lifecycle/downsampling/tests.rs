@@ -50,6 +50,11 @@ fn crosses_midnight(trace: u64) -> bool {
     trace % 25 == 1
 }
 
+/// True if downsampling keeps the trace in no tenant.
+fn is_dropped(trace: u64) -> bool {
+    !has_failed(trace) && !crosses_midnight(trace) && !is_in_sample(&trace_id(trace), ONE_IN)
+}
+
 fn start_day(trace: u64) -> Date {
     DAY - 1 + (trace % 3) as u32
 }
@@ -62,6 +67,8 @@ fn span(trace: u64, number: u64) -> Span {
         span_id: SpanId((number + 1).to_be_bytes()),
         name: if number == 2 && has_failed(trace) {
             "failed"
+        } else if start_day(trace) == DAY && is_dropped(trace) {
+            "dropped"
         } else {
             "step"
         }
@@ -398,7 +405,7 @@ async fn no_span_is_lost_or_duplicated_at_any_failpoint() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropped_names_are_removed_before_the_blocks_that_resume_the_work() {
-    async fn lists_rare_name(engine: &Engine) -> bool {
+    async fn lists_dropped_name(engine: &Engine) -> bool {
         let query = CatalogQuery::Operations {
             service: "".into(),
             kind: None,
@@ -413,20 +420,19 @@ async fn dropped_names_are_removed_before_the_blocks_that_resume_the_work() {
             panic!("no operations")
         };
         assert!(operations.iter().any(|operation| &*operation.name == "step"));
-        operations.iter().any(|operation| &*operation.name == "rare")
+        operations.iter().any(|operation| &*operation.name == "dropped")
     }
     let is_dropped =
         |trace: u64| !has_failed(trace) && !crosses_midnight(trace) && !is_in_sample(&trace_id(trace), ONE_IN);
     let trace = (0..TRACE_COUNT).find(|trace| start_day(*trace) == DAY && is_dropped(*trace));
     let rare = Span {
-        name: "rare".into(),
+        name: "dropped".into(),
         ..span(trace.unwrap(), 3)
     };
     let dir = tempfile::tempdir().unwrap();
     let service = open_with_spans(dir.path()).await;
-    write(&service.engine, TenantId(0), &[rare]).await.unwrap();
     run_until_idle(&service).await.unwrap();
-    assert!(lists_rare_name(&service.engine).await);
+    assert!(lists_dropped_name(&service.engine).await);
     service.engine.shutdown().await.unwrap();
     drop(service);
 
@@ -436,7 +442,7 @@ async fn dropped_names_are_removed_before_the_blocks_that_resume_the_work() {
     service.engine.shutdown().await.unwrap();
     drop(service);
 
-    assert!(!lists_rare_name(&open(dir.path(), FailpointConfig::default()).engine).await);
+    assert!(!lists_dropped_name(&open(dir.path(), FailpointConfig::default()).engine).await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
