@@ -422,13 +422,6 @@ async fn dropped_names_are_removed_before_the_blocks_that_resume_the_work() {
         assert!(operations.iter().any(|operation| &*operation.name == "step"));
         operations.iter().any(|operation| &*operation.name == "dropped")
     }
-    let is_dropped =
-        |trace: u64| !has_failed(trace) && !crosses_midnight(trace) && !is_in_sample(&trace_id(trace), ONE_IN);
-    let trace = (0..TRACE_COUNT).find(|trace| start_day(*trace) == DAY && is_dropped(*trace));
-    let rare = Span {
-        name: "dropped".into(),
-        ..span(trace.unwrap(), 3)
-    };
     let dir = tempfile::tempdir().unwrap();
     let service = open_with_spans(dir.path()).await;
     run_until_idle(&service).await.unwrap();
