@@ -156,5 +156,6 @@ fn describe_metrics() {
     counter!("vt_remote_write_samples_total").increment(0);
     counter!("vt_remote_write_dropped_requests_total").increment(0);
     counter!("vt_remote_write_errors_total").increment(0);
+    counter!("vt_remote_write_requests_total", "outcome" => "failed").increment(0);
     gauge!("vt_remote_write_queue_bytes").set(0.0);
 }
