@@ -21,7 +21,7 @@ use common_server::api::retention_rules::{
 };
 use common_server::audit::AuditContext;
 use common_server::running_queries::QueryCaller;
-use common_server::tenancy::{QueryScope, tenant_from_headers};
+use common_server::tenancy::{MemberSelection, tenant_from_headers};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use vtselect_runner::http::openapi::PlainTextErrors;
@@ -39,7 +39,8 @@ pub(super) struct RetentionCaller {
 
 impl RetentionCaller {
     fn from_parts(parts: &Parts) -> Result<Self, RetentionApiError> {
-        QueryScope::reject_lists(&parts.uri, &parts.headers)
+        MemberSelection::Local
+            .select_from_url(&parts.uri)
             .map_err(|error| RetentionApiError::bad_request(error.to_string()))?;
         let principal = parts.extensions.get::<Principal>().cloned();
         // If no users are configured, a proxy may restrict its clients by setting their tenant headers.

@@ -64,7 +64,7 @@ const LOCAL_PATHS = /^(archive|federation|retention|usage|ui\/status)\b/;
 
 /** The tenant headers. The tenants always come from the URL, never from an earlier choice. @returns {Record<string, string>} */
 export function tenantHeaders(tenants = selectedTenants()) {
-  if (tenants.length > 1) return { 'X-Scope-OrgID': tenants.join('|') };
+  if (tenants.length > 1) return { AccountID: tenants.join('|') };
   const [account, project = '0'] = (tenants[0] ?? '').split(':');
   return account ? { AccountID: account, ProjectID: project } : {};
 }

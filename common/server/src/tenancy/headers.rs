@@ -2,8 +2,9 @@
 //! in `X-Scope-OrgID` and `x-tenant`. gRPC metadata is treated the same way.
 
 use super::TenantRegistry;
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, HeaderValue};
 use common_model::ids::TenantId;
+use std::borrow::Cow;
 
 pub const ACCOUNT_HEADER: &str = "accountid";
 pub const PROJECT_HEADER: &str = "projectid";
@@ -28,109 +29,85 @@ pub enum TenantError {
     Conflicting,
     #[error("a request may list at most {MAX_LISTED_IDS} tenants by id")]
     TooManyIds,
+    #[error("a list in header AccountID must have only tenant ids, as in 1:0|2:0")]
+    InvalidIdList,
 }
 
 /// A request extension: the request lists several tenants, but reads only one. Its response must say so.
 #[derive(Clone, Copy, Debug)]
 pub struct IgnoredTenantList;
 
-/// The meaning of a header such as `X-Scope-OrgID: a|b` or `1:0|2:0`.
+/// The meaning of a header such as `X-Scope-OrgID: a|b` or `AccountID: 1:0|2:0`.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) enum TenantList {
     Absent,
-    /// There is no tenants file, and the list has names, or another header selects a tenant.
+    /// The list has names, but there is no tenants file.
     Ignored,
     /// Distinct, in the order of the header.
     Tenants(Vec<TenantId>),
 }
 
-/// Returns the first value that lists tenants, and the label of its header.
-fn find_list(headers: &HeaderMap) -> Option<(&[u8], &'static str)> {
-    NAME_HEADERS
-        .into_iter()
-        .zip(NAME_HEADER_LABELS)
-        .find_map(|(header, label)| {
-            let value = headers
-                .get_all(header)
-                .into_iter()
-                .find(|value| value.as_bytes().contains(&b'|'))?;
-            Some((value.as_bytes(), label))
-        })
+/// Returns the first value of `header` that lists tenants.
+fn find_list<'h>(headers: &'h HeaderMap, header: &str) -> Option<Cow<'h, str>> {
+    let mut values = headers.get_all(header).into_iter().map(HeaderValue::as_bytes);
+    values.find(|value| value.contains(&b'|')).map(String::from_utf8_lossy)
 }
 
-/// True for a list that was shortened to one id, other than that of the numeric headers. Like any name, it is ignored
-/// without a tenants file.
-fn has_id_as_name(headers: &HeaderMap) -> bool {
-    let names = NAME_HEADERS
-        .into_iter()
-        .filter_map(|header| headers.get(header)?.to_str().ok());
-    let mut ids = names
-        .filter(|name| name.contains(':'))
-        .filter_map(|name| name.parse::<TenantId>().ok());
-    ids.any(|id| tenant_from_headers(headers) != Ok(id))
-}
-
-pub(super) fn has_tenant_list(headers: &HeaderMap) -> bool {
-    find_list(headers).is_some()
-}
-
-/// Resolves a list of tenants. It never overrides another tenant header, with which a proxy may confine its clients.
+/// Resolves a list of tenants.
+///
+/// A proxy may confine its clients by setting or removing tenant headers. So a list reaches only tenants that its header
+/// can also select one at a time, and it never overrides another header.
 ///
 /// # Errors
-/// If it has too many ids. With `tenants`, also if a name is unknown, or if another header selects a tenant.
+/// If an id is invalid, a name is unknown, there are too many ids, or another header selects a tenant.
 pub(crate) fn parse_tenant_list(
     headers: &HeaderMap,
     tenants: Option<&TenantRegistry>,
 ) -> Result<TenantList, TenantError> {
-    let Some((value, label)) = find_list(headers) else {
-        let is_ignored = tenants.is_none() && has_id_as_name(headers);
-        return Ok(if is_ignored {
-            TenantList::Ignored
-        } else {
-            TenantList::Absent
-        });
+    let list = match find_list(headers, ACCOUNT_HEADER) {
+        Some(ids) => parse_id_list(&ids)?,
+        None => parse_name_list(headers, tenants)?,
+    };
+    let values = TENANT_HEADERS.iter().flat_map(|header| headers.get_all(*header));
+    if matches!(list, TenantList::Tenants(_)) && values.count() > 1 {
+        return Err(TenantError::Conflicting);
+    }
+    Ok(list)
+}
+
+fn parse_id_list(list: &str) -> Result<TenantList, TenantError> {
+    if list.split('|').count() > MAX_LISTED_IDS {
+        return Err(TenantError::TooManyIds);
+    }
+    resolve_entries(list, |id| id.parse().ok()).ok_or(TenantError::InvalidIdList)
+}
+
+fn parse_name_list(headers: &HeaderMap, tenants: Option<&TenantRegistry>) -> Result<TenantList, TenantError> {
+    let mut candidates = NAME_HEADERS.into_iter().zip(NAME_HEADER_LABELS);
+    let Some((list, label)) = candidates.find_map(|(header, label)| Some((find_list(headers, header)?, label))) else {
+        return Ok(TenantList::Absent);
     };
     // Without a file, names are ignored, so clients that were set up for Tempo keep working.
-    let unresolved = |error: TenantError| match tenants {
-        Some(_) => Err(error),
-        None => Ok(TenantList::Ignored),
-    };
-    let by_name = |name: &str| tenants.and_then(|tenants| tenants.by_name(name.trim()));
-    let Ok(list) = std::str::from_utf8(value) else {
-        return unresolved(TenantError::UnknownName(label));
+    let Some(tenants) = tenants else {
+        return Ok(TenantList::Ignored);
     };
     // A name may contain the separator.
-    if by_name(list).is_some() {
+    if tenants.by_name(list.trim()).is_some() {
         return Ok(TenantList::Absent);
     }
-    if TENANT_HEADERS
-        .iter()
-        .flat_map(|header| headers.get_all(*header))
-        .count()
-        > 1
-    {
-        return unresolved(TenantError::Conflicting);
-    }
+    resolve_entries(&list, |name| tenants.by_name(name)).ok_or(TenantError::UnknownName(label))
+}
+
+/// Returns `None` if `resolve` does so for any entry.
+fn resolve_entries(list: &str, resolve: impl Fn(&str) -> Option<TenantId>) -> Option<TenantList> {
     let mut found = Vec::new();
-    let mut id_count = 0;
     for entry in list.split('|') {
-        let tenant = match (by_name(entry), entry.parse::<TenantId>()) {
-            (Some(tenant), _) => tenant,
-            // A plain number is a common name in Tempo.
-            (None, Ok(tenant)) if entry.contains(':') => {
-                id_count += 1;
-                tenant
-            }
-            (None, _) => return unresolved(TenantError::UnknownName(label)),
-        };
-        if id_count > MAX_LISTED_IDS {
-            return Err(TenantError::TooManyIds);
-        }
+        let tenant = resolve(entry.trim())?;
         if !found.contains(&tenant) {
             found.push(tenant);
         }
     }
-    Ok(TenantList::Tenants(found))
+    Some(TenantList::Tenants(found))
 }
 
 /// Returns the tenant in the numeric headers. A missing or empty number defaults to 0.
@@ -188,7 +165,7 @@ fn parse_numeric_headers(headers: &HeaderMap) -> Result<Option<TenantId>, Tenant
 #[cfg(test)]
 mod tests {
     use super::*;
-    use axum::http::{HeaderName, HeaderValue};
+    use axum::http::HeaderName;
 
     fn headers(pairs: &[(&'static str, &'static str)]) -> HeaderMap {
         let mut headers = HeaderMap::new();
@@ -286,9 +263,28 @@ mod tests {
     }
 
     #[test]
+    fn only_the_numeric_header_lists_ids() {
+        let tenants: TenantRegistry = "[[tenant]]\nid = \"1:0\"\nnames = [\"a\"]".parse().unwrap();
+        let as_names = headers(&[("x-scope-orgid", "1:0|2:0")]);
+        assert_eq!(parse_tenant_list(&as_names, None), Ok(TenantList::Ignored));
+        let unknown = TenantError::UnknownName("X-Scope-OrgID");
+        assert_eq!(parse_tenant_list(&as_names, Some(&tenants)), Err(unknown));
+
+        let parse = |pairs: &[(&'static str, &'static str)]| parse_tenant_list(&headers(pairs), Some(&tenants));
+        let both = vec![TenantId::new(1, 0), TenantId::new(2, 3)];
+        assert_eq!(parse(&[(ACCOUNT_HEADER, "1|2:3|1:0")]), Ok(TenantList::Tenants(both)));
+        for invalid in ["1|a", "1|"] {
+            assert_eq!(parse(&[(ACCOUNT_HEADER, invalid)]), Err(TenantError::InvalidIdList));
+        }
+        for other in [(ACCOUNT_HEADER, "1"), (PROJECT_HEADER, "0"), ("x-tenant", "a")] {
+            assert_eq!(parse(&[(ACCOUNT_HEADER, "1|2"), other]), Err(TenantError::Conflicting));
+        }
+    }
+
+    #[test]
     fn a_list_has_a_limited_number_of_ids() {
         let list = HeaderValue::try_from(["1:0"; MAX_LISTED_IDS + 1].join("|")).unwrap();
-        let headers = HeaderMap::from_iter([(HeaderName::from_static("x-tenant"), list)]);
+        let headers = HeaderMap::from_iter([(HeaderName::from_static(ACCOUNT_HEADER), list)]);
         assert_eq!(parse_tenant_list(&headers, None), Err(TenantError::TooManyIds));
     }
 

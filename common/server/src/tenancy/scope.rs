@@ -1,7 +1,6 @@
 //! The data that a request reads in addition to its first tenant in this deployment.
 
-use super::headers::has_tenant_list;
-use axum::http::{HeaderMap, Uri};
+use axum::http::Uri;
 use common_model::ids::TenantId;
 
 /// The request parameter that selects members, as in `members=eu,us`.
@@ -34,14 +33,6 @@ impl QueryScope {
     /// Formats the tenants for logs, as in `1:0|2:0`.
     pub fn format_tenants(&self, first: TenantId) -> String {
         Vec::from_iter(self.tenants(first).map(|tenant| tenant.to_string())).join("|")
-    }
-
-    /// Fails if a request lists tenants or members. For admin routes, whose tenants the auth middleware does not read.
-    pub fn reject_lists(uri: &Uri, headers: &HeaderMap) -> Result<(), ScopeError> {
-        if has_tenant_list(headers) {
-            return Err(ScopeError::SeveralTenants);
-        }
-        MemberSelection::Local.select_from_url(uri)
     }
 }
 
@@ -78,7 +69,11 @@ impl MemberSelection {
         Ok(())
     }
 
-    pub(crate) fn select_from_url(&mut self, uri: &Uri) -> Result<(), ScopeError> {
+    /// Like [`Self::select`], for the query string of `uri`.
+    ///
+    /// # Errors
+    /// Fails in the same case.
+    pub fn select_from_url(&mut self, uri: &Uri) -> Result<(), ScopeError> {
         let params = url::form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
         self.select(params.filter(|(name, _)| name == MEMBERS_PARAM).map(|(_, value)| value))
     }

@@ -36,7 +36,7 @@ fn reads_spans(probe: &Probe) -> bool {
 }
 
 fn with_tenants(user: &str, list: &str) -> Headers {
-    [bearer(user), vec![("x-scope-orgid", list.to_owned())]].concat()
+    [bearer(user), vec![("accountid", list.to_owned())]].concat()
 }
 
 fn options(users: &TestUsers) -> ServerOptions {
@@ -110,7 +110,7 @@ fn every_route_reads_all_listed_tenants_or_rejects_the_list() {
     let users = TestUsers::new();
     let server = start_with_spans(&users);
     // The first tenant is empty, and is the only one of the outsider.
-    let auditor = with_tenants("auditor", "3:0|hidden-team");
+    let auditor = with_tenants("auditor", "3:0|2:0");
     for_each_probe(&server, async |check, probe| {
         if is_local(probe) {
             check.expect_bad_request(&auditor, probe, "several").await;
@@ -129,10 +129,11 @@ fn every_route_reads_all_listed_tenants_or_rejects_the_list() {
             check.send_as(&other, probe).await;
         }
     });
-    for (user, path) in [("hidden-owner", "/select/retention"), ("all-federator", "/select/plan")] {
-        let (status, body) = client(&server, &with_tenants(user, "2:0|1:0")).get(path);
-        assert!(status == 400 && body.contains("several tenants"), "{path}: {body}");
-    }
+    let (status, body) = client(&server, &with_tenants("all-federator", "2:0|1:0")).get("/select/plan");
+    assert!(status == 400 && body.contains("several tenants"), "{body}");
+    // Retention rules apply to all tenants, so a list has no bearing on them.
+    let with_names = [owner(), vec![("x-scope-orgid", "own-team|hidden-team".to_owned())]].concat();
+    assert_eq!(client(&server, &with_names).get("/select/retention").0, 200);
 }
 
 #[test]
@@ -202,7 +203,8 @@ fn without_users_and_names_a_list_is_applied_or_reported() {
     let hidden = server.with_headers(&[("accountid", "2")]);
     hidden.send_otlp_json(&corpus::traces(&HIDDEN_TENANT, 0..1));
     let list = |tenants: &str| vec![("x-scope-orgid", tenants.to_owned())];
-    // A proxy confines its clients with this header.
+    let ids = vec![("accountid", "1:0|2:0".to_owned())];
+    // A proxy confines its clients by setting or removing this header.
     let confined = [list("1:0|2:0"), vec![("accountid", "1".to_owned())]].concat();
     let paths = [
         SERVICES,
@@ -213,8 +215,8 @@ fn without_users_and_names_a_list_is_applied_or_reported() {
         if !paths.contains(&probe.path.as_str()) {
             return;
         }
-        check.expect_hidden_data(&list("1:0|2:0"), probe).await;
-        for user in [list("a|b"), list("1|2"), list("2:0"), confined.clone()] {
+        check.expect_hidden_data(&ids, probe).await;
+        for user in [list("a|b"), list("1|2"), list("1:0|2:0"), confined.clone()] {
             let response = check.send_as(&user, probe).await;
             if response.status != 200 || !String::from_utf8_lossy(&response.bytes).contains("tenants is ignored") {
                 check.record_failure(probe, &format!("{user:?} gets no warning"), &response);

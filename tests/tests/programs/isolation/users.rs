@@ -67,8 +67,10 @@ pub(super) fn owner() -> Headers {
 
 /// Returns the user's headers combined with each way of naming the second tenant in headers.
 pub(super) fn with_other_tenant_headers(user: &Headers) -> Vec<Headers> {
-    let variants: [&[(&'static str, &str)]; 7] = [
+    let variants: [&[(&'static str, &str)]; 9] = [
         &[("accountid", "2")],
+        &[("accountid", "1:0|2:0")],
+        &[("accountid", "2:0|1:0")],
         &[("x-scope-orgid", "hidden-team")],
         &[("x-scope-orgid", "own-team|hidden-team")],
         &[("x-tenant", "2:0|1:0")],
