@@ -42,8 +42,8 @@ fn file_flag(folder: &TempDir, flag: &str, content: &str) -> String {
     path_flag(flag, &path)
 }
 
-fn live_options(folder: &TempDir, archive_url: &str, members: &str) -> ServerOptions {
-    let config = format!("[archive]\nurl = \"{archive_url}\"\n{members}");
+fn live_options(folder: &TempDir, archive_url: &str, more_config: &str) -> ServerOptions {
+    let config = format!("[archive]\nurl = \"{archive_url}\"\n{more_config}");
     ServerOptions::default()
         .flag("--retentionPeriod=30d")
         .flag(file_flag(folder, "federation.config", &config))
@@ -155,7 +155,8 @@ fn an_erasure_prints_the_command_for_the_archive_whose_tombstone_then_fails_a_co
     let mut archive = ServerOptions::default()
         .flag("--search.logSlowQueryDuration=1ms")
         .start();
-    let live = live_options(&folder, &archive.url(""), "").start();
+    let token = format!("token_file = \"{}/operator.token\"", archive.data_dir().display());
+    let live = live_options(&folder, &archive.url(""), &token).start();
     send(&live, TRACE, 1, now());
     assert_response(add(&live, TRACE), 200, TRACE);
     let dry_run = ["erase", "traces", "--traceql", FILTER];
@@ -285,4 +286,9 @@ fn copies_and_erasures_name_the_members_that_they_do_not_cover() {
     assert_eq!(trace_span_count(&archive, TRACE), 1);
     let output = run_vtctl(&live, &["erase", "traces", "--trace", OTHER_TRACE]);
     assert!(output.contains("federation members: eu"), "{output}");
+    // Without the admin token, nobody may search the trash of the archive.
+    assert!(
+        output.contains("the archive was not checked") && output.contains("erase permission"),
+        "{output}"
+    );
 }

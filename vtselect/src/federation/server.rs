@@ -14,7 +14,7 @@ use common_cluster::NodeResponsePart;
 use common_plan::contract::{PlanOptions, QueryContext, QueryError};
 use common_plan::query::{QueryPlan, QueryShape};
 use common_plan::wire::WireSchema;
-use common_server::access::{Permission, Principal};
+use common_server::access::{AdminAccess, Permission, Principal};
 use common_server::rpc::proto::{AnswerEnd, AnswerFrame};
 use common_server::rpc::{MAX_MESSAGE_BYTES, messages, result_frames};
 use common_server::running_queries::QueryCaller;
@@ -100,8 +100,12 @@ fn authorize(service: &FederationService, head: &Parts, body: Bytes) -> Result<A
     if matches!(plan.shape, QueryShape::Usage(_)) {
         return Err(PlanApiError::bad_request("storage usage is not federated"));
     }
-    let principal = head.extensions.get::<Principal>();
-    if requested.is_for_erasure() && principal.is_some_and(|user| !user.has_permission_in(Permission::Erase, tenant)) {
+    // Such a search also reads deleted data, so it needs the same access as an erasure.
+    let may_erase = match head.extensions.get::<Principal>() {
+        Some(user) => user.has_permission_in(Permission::Erase, tenant),
+        None => head.extensions.get::<AdminAccess>().is_some(),
+    };
+    if requested.is_for_erasure() && !may_erase {
         return Err(PlanApiError::new(
             StatusCode::FORBIDDEN,
             "the user has no permission to erase in this tenant",

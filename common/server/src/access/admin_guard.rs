@@ -34,6 +34,10 @@ const ADMIN_AUDIT_USER: &str = "operator";
 /// Interval between checks of the token file.
 const TOKEN_FILE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
+/// A request extension: no users are configured, and the client could also send admin requests.
+#[derive(Clone, Copy, Debug)]
+pub struct AdminAccess;
+
 /// Decides which admin requests a process accepts.
 pub struct AdminRequestGuard {
     /// The token of this process only. It is in the file until the cluster has a secret, and stays valid afterward for
@@ -158,6 +162,13 @@ impl AdminRequestGuard {
         let task = tokio::task::spawn_blocking(move || guard.ensure_token_file());
         drop(task.await);
         Err(Box::new(self.rejection(request.headers())))
+    }
+
+    /// Adds [`AdminAccess`] if it applies. For public routes on which only the body shows whether the token is needed.
+    pub(crate) fn mark_admin_access(&self, request: &mut Request) {
+        if self.is_optional || self.has_bearer_token(request.headers()) {
+            request.extensions_mut().insert(AdminAccess);
+        }
     }
 
     fn has_bearer_token(&self, headers: &HeaderMap) -> bool {

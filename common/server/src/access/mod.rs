@@ -28,7 +28,7 @@ mod sessions;
 mod user;
 mod users;
 
-pub use admin_guard::AdminRequestGuard;
+pub use admin_guard::{AdminAccess, AdminRequestGuard};
 pub use admin_scope::AdminScope;
 pub use admin_token::{
     ADMIN_CHALLENGE_HEADER, ADMIN_HANDSHAKE_HEADER, ADMIN_TOKEN_FILE_HEADER, AdminToken, AdminTokenError,

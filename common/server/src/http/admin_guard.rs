@@ -2,7 +2,7 @@
 //! without the token.
 
 use super::path::OriginalRequestUri;
-use crate::access::{AdminRequestGuard, RoutePermissions};
+use crate::access::{AccessRequirement, AdminRequestGuard, Permission, RoutePermissions};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
@@ -33,8 +33,13 @@ pub fn guard_admin_requests(
     ))
 }
 
-async fn check_admin_request(State(state): State<AdminGuardState>, request: Request, next: Next) -> Response {
+async fn check_admin_request(State(state): State<AdminGuardState>, mut request: Request, next: Next) -> Response {
     let requirement = state.permissions.for_path(request.uri().path());
+    if requirement == AccessRequirement::Permission(Permission::Federate)
+        && let Some(admin_guard) = &state.admin_guard
+    {
+        admin_guard.mark_admin_access(&mut request);
+    }
     if !requirement.is_admin_mutation(request.method()) {
         return next.run(request).await;
     }
