@@ -120,6 +120,15 @@ test('an archived trace shows its expiry date, and an erasure reports the copy',
   await browser.picture(page, 'federation-erased');
 });
 
+test('the bar fits with all selectors and a range that spans midnight', async () => {
+  const page = await open('services?range=24h&env=production-europe-west');
+  await page.getByText('All members').waitFor();
+  for (const width of [1120, 780, 390]) {
+    await page.setViewportSize({ width, height: 900 });
+    assert.equal(await page.locator('header.bar').evaluate((bar) => bar.scrollWidth), width);
+  }
+});
+
 test('a trace reports an archive that is down', async () => {
   await archive.stop();
   const page = await open(`trace/${CROSSING}`);

@@ -26,13 +26,13 @@ export function rangeNote(signal) {
 
 /** @param {AbortSignal} signal */
 export function rangeButton(signal) {
-  const button = make('button', { type: 'button', class: 'quiet' });
+  const button = make('button', { type: 'button', class: 'quiet range' });
   const draw = () => {
     const timeRange = currentRange();
     setChildren(
       button,
       timeRange.last && make('b', {}, timeRange.last),
-      make('span', { class: timeRange.last ? 'second long' : '' }, formatRange(timeRange)),
+      make('span', { class: timeRange.last ? 'second long cut' : 'cut' }, formatRange(timeRange)),
       icon('down'),
     );
   };
