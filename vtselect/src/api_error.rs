@@ -90,7 +90,7 @@ impl<F: ApiErrorFormat> QueryApiError<F> {
 
 fn http_status(error: &QueryError) -> StatusCode {
     match error {
-        QueryError::Invalid(_) => StatusCode::BAD_REQUEST,
+        QueryError::Invalid(_) | QueryError::Unsupported(_) | QueryError::OverBucketLimit(_) => StatusCode::BAD_REQUEST,
         QueryError::DeadlineExceeded(_) => StatusCode::SERVICE_UNAVAILABLE,
         QueryError::Cancelled => StatusCode::from_u16(CLIENT_CLOSED_REQUEST).unwrap_or(StatusCode::SERVICE_UNAVAILABLE),
         QueryError::OverBudget { .. } => StatusCode::UNPROCESSABLE_ENTITY,

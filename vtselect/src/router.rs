@@ -541,6 +541,8 @@ mod tests {
     async fn each_kind_of_failure_has_its_status() {
         for (error, status, retry) in [
             (QueryError::Invalid("x".into()), 400, None),
+            (QueryError::Unsupported("x".into()), 400, None),
+            (QueryError::OverBucketLimit("x".into()), 400, None),
             (
                 QueryError::OverBudget {
                     limit_bytes: 1,

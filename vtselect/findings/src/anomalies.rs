@@ -108,9 +108,8 @@ pub fn detect_anomalies(
     depth: DetectionDepth,
 ) -> Result<AnomalyReport, QueryError> {
     match detect_with_sample(reader, report_range, depth, true) {
-        // Storage nodes of an earlier release cannot sample traces. A query that is invalid for another reason fails
-        // again.
-        Err(QueryError::Invalid(_)) => detect_with_sample(reader, report_range, depth, false),
+        // Storage nodes of an earlier release cannot sample traces.
+        Err(QueryError::Unsupported(_)) => detect_with_sample(reader, report_range, depth, false),
         result => result,
     }
 }

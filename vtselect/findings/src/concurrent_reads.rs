@@ -166,7 +166,12 @@ fn run_batch<T>(
     });
     match other_results {
         // Each plan may succeed alone. If not, the read that it belongs to may have a fallback.
-        Err(QueryError::OverBudget { .. } | QueryError::Overloaded(_) | QueryError::Invalid(_)) => {
+        Err(
+            QueryError::OverBudget { .. }
+            | QueryError::Overloaded(_)
+            | QueryError::Unsupported(_)
+            | QueryError::OverBucketLimit(_),
+        ) => {
             reads.iter().for_each(BackgroundRead::defer);
             Ok(None)
         }

@@ -139,7 +139,7 @@ pub(super) fn find_earlier_callee(
     let filter = call.filter().and(!failed()).and(is_call_to_peer);
     let found = match reader.search(range, filter, TraceOrder::Newest, EARLIER_TRACES) {
         // Storage nodes of earlier releases do not know derived fields.
-        Err(QueryError::Invalid(_)) => return Ok(None),
+        Err(QueryError::Unsupported(_) | QueryError::OverBucketLimit(_)) => return Ok(None),
         found => found?,
     };
     let ids = id_filter(SpanField::TraceId, found.iter().map(|found| found.example.trace));

@@ -169,13 +169,13 @@ impl FailureGrouping {
 }
 
 /// Runs a query with columns that are derived from the error. Storage nodes of an earlier release have none, so the
-/// status message then takes their place. A query that is invalid for another reason fails again.
+/// status message then takes their place.
 fn or_with_status_message<T>(
     columns: [Column; 2],
     query: impl Fn([Column; 2]) -> Result<T, QueryError>,
 ) -> Result<T, QueryError> {
     match query(columns) {
-        Err(QueryError::Invalid(_)) => query([SpanField::StatusMessage; 2].map(Column::Field)),
+        Err(QueryError::Unsupported(_)) => query([SpanField::StatusMessage; 2].map(Column::Field)),
         result => result,
     }
 }

@@ -60,7 +60,7 @@ impl<'a> IncidentMeasurer<'a> {
         let narrowed = narrow_to_label(&durations.alongside(&reader), &sampled, weight, &mut incident);
         let part_durations = match narrowed {
             // Storage nodes of earlier releases do not know derived fields.
-            Err(QueryError::Invalid(_)) => {
+            Err(QueryError::Unsupported(_) | QueryError::OverBucketLimit(_)) => {
                 incident.label = None;
                 None
             }

@@ -77,15 +77,19 @@ impl<'a> AnalysisReader<'a> {
         self.context.caveats().add(CaveatReason::LimitReached, message);
     }
 
-    /// Returns the result of an optional check of `subject`. Adds a caveat and returns `None` if the check exceeds the
-    /// memory limit, or if a storage node of an earlier release rejects its plan.
+    /// Returns the result of an optional check of `subject`. Adds a caveat and returns `None` if the check exceeds a
+    /// limit, or if a storage node of an earlier release rejects its plan.
     pub fn optional_check<T>(&self, subject: &str, result: Result<T, QueryError>) -> Result<Option<T>, QueryError> {
         let (reason, cause) = match result {
             Err(QueryError::OverBudget { .. }) => (
                 CaveatReason::LimitReached,
                 "the check exceeds --search.maxMemoryPerQuery",
             ),
-            Err(QueryError::Invalid(_)) => (CaveatReason::OmittedData, "a storage node does not support the check"),
+            Err(QueryError::OverBucketLimit(_)) => (
+                CaveatReason::LimitReached,
+                "the check exceeds --bucket.maxRequestsPerQuery",
+            ),
+            Err(QueryError::Unsupported(_)) => (CaveatReason::OmittedData, "a storage node does not support the check"),
             result => return result.map(Some),
         };
         self.context

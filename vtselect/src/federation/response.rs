@@ -103,6 +103,8 @@ impl ResultReader {
 fn member_error(member: &str, error: QueryError) -> QueryError {
     match error {
         QueryError::Invalid(reason) => QueryError::Invalid(format!("member {member}: {reason}")),
+        QueryError::Unsupported(reason) => QueryError::Unsupported(format!("member {member}: {reason}")),
+        QueryError::OverBucketLimit(reason) => QueryError::OverBucketLimit(format!("member {member}: {reason}")),
         QueryError::OverBudget { limit_bytes, what } => QueryError::OverBudget {
             limit_bytes,
             what: format!("{what} on member {member}").into(),

@@ -37,6 +37,13 @@ pub enum QueryError {
     /// The plan is invalid. HTTP 400.
     #[error("{0}")]
     Invalid(String),
+    /// The plan is valid, but a storage node of an earlier release cannot run it, here or in a member. The caller may
+    /// fall back to a simpler plan. HTTP 400.
+    #[error("{0}")]
+    Unsupported(String),
+    /// The plan needs more requests to object storage than one query may make. HTTP 400.
+    #[error("{0}")]
+    OverBucketLimit(String),
     /// The query did not finish before its deadline. HTTP 503.
     #[error("the query did not finish within its time limit of {0:?}")]
     DeadlineExceeded(Duration),

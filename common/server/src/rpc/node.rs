@@ -204,7 +204,7 @@ impl StorageNodeClient {
         let schema = WireSchema::for_plan(plan, &handshake.schemas);
         *self.schemas.lock() = handshake.schemas;
         schema.ok_or_else(|| {
-            QueryError::Invalid(format!(
+            QueryError::Unsupported(format!(
                 "the storage node at {} runs release {}, which does not support this query: upgrade storage nodes \
                  before select nodes",
                 self.addr, handshake.release

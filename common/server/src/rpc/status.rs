@@ -47,6 +47,8 @@ pub fn from_query_error(error: &QueryError) -> Status {
     let detail = ErrorDetail::default();
     let (code, detail) = match error {
         QueryError::Invalid(reason) => (Code::InvalidArgument, new_detail(Kind::QueryInvalid, reason)),
+        QueryError::Unsupported(reason) => (Code::InvalidArgument, new_detail(Kind::QueryUnsupported, reason)),
+        QueryError::OverBucketLimit(reason) => (Code::InvalidArgument, new_detail(Kind::QueryOverBucketLimit, reason)),
         QueryError::DeadlineExceeded(limit) => (
             Code::DeadlineExceeded,
             new_detail_with_duration(Kind::QueryDeadline, "", *limit),
@@ -92,6 +94,8 @@ pub fn to_query_error(status: &Status) -> QueryError {
     let reason = detail.reason.clone();
     match detail.kind() {
         Kind::QueryInvalid => QueryError::Invalid(reason),
+        Kind::QueryUnsupported => QueryError::Unsupported(reason),
+        Kind::QueryOverBucketLimit => QueryError::OverBucketLimit(reason),
         Kind::QueryDeadline => QueryError::DeadlineExceeded(Duration::from_nanos(detail.nanos)),
         Kind::QueryCancelled => QueryError::Cancelled,
         Kind::QueryOverBudget => QueryError::OverBudget {

@@ -75,6 +75,28 @@ fn errors_round_trip_through_statuses() {
 }
 
 #[test]
+fn earlier_releases_read_newer_error_kinds_as_invalid() {
+    let unknown_kind = proto::ErrorDetail {
+        kind: i32::MAX,
+        ..proto::ErrorDetail::default()
+    };
+    for error in [
+        QueryError::Unsupported("reason".to_owned()),
+        QueryError::OverBucketLimit("reason".to_owned()),
+    ] {
+        let sent = round_trip(status::from_query_error(&error));
+        assert_eq!(format!("{:?}", status::to_query_error(&sent)), format!("{error:?}"));
+
+        let unknown = Status::with_details(
+            sent.code(),
+            sent.message(),
+            prost::Message::encode_to_vec(&unknown_kind).into(),
+        );
+        assert!(matches!(status::to_query_error(&unknown), QueryError::Invalid(reason) if reason == "reason"));
+    }
+}
+
+#[test]
 fn foreign_statuses_are_classified_by_code() {
     let unavailable = Status::unavailable("tcp connect error");
     assert!(

@@ -230,7 +230,7 @@ fn skipped_operations_and_unavailable_waits_are_reported() {
     spans.retain(|span| span.start > timestamp_at(END - 3.0 * MINUTE));
     let context = QueryContext::new(Duration::from_secs(3600), 1 << 30);
     let execute_on_old_release = |plan: QueryPlan| match plan.shape {
-        QueryShape::ServiceGraph(_) => Err(QueryError::Invalid("unknown function".into())),
+        QueryShape::ServiceGraph(_) => Err(QueryError::Unsupported("unknown function".into())),
         _ => evaluate_plan(&plan, &spans, &context),
     };
     let reader = AnalysisReader {

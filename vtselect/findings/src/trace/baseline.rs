@@ -139,7 +139,7 @@ impl TraceReader<'_> {
             .and(SpanFilter::text_equals(DerivedField::Operation.column(), operation));
         match self.rank_among(filter, duration, origin).await {
             // Storage nodes of earlier releases have no derived fields.
-            Err(QueryError::Invalid(_)) => Ok(by_name),
+            Err(QueryError::Unsupported(_) | QueryError::OverBucketLimit(_)) => Ok(by_name),
             result => result,
         }
     }

@@ -117,9 +117,8 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
     };
     api.execute_json(&request, None, move |engine, query, out| {
         let mut edges = match query_edges(engine, query, ServiceGraphQuery::details()) {
-            // Storage nodes of an earlier release do not support all details, and addresses may be too many. A query
-            // that fails for another reason fails again.
-            Err(ExecError::Source(QueryError::Invalid(_) | QueryError::OverBudget { .. })) => {
+            // Storage nodes of an earlier release do not support all details, and addresses may be too many.
+            Err(ExecError::Source(QueryError::Unsupported(_) | QueryError::OverBucketLimit(_) | QueryError::OverBudget { .. })) => {
                 let message = "the graph lacks the details of calls: they exceed --search.maxMemoryPerQuery, or a storage \
                     node does not support them";
                 engine.limits().caveats().add(CaveatReason::LimitReached, message);
@@ -202,7 +201,7 @@ mod tests {
         async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
             match WireSchema::for_plan(&plan, &[1, 2]) {
                 Some(_) => self.0.query(plan, context).await,
-                None => Err(QueryError::Invalid("it does not know such queries".to_owned())),
+                None => Err(QueryError::Unsupported("it does not know such queries".to_owned())),
             }
         }
     }

@@ -209,7 +209,7 @@ impl<'a> ComparePlanRunner<'a> {
         let values = if function.is_over_time() {
             match self.fetch_groups(function.value_counts_over_time_plan(tenant)).await {
                 // Storage nodes of earlier releases do not support this plan, and need two queries.
-                Err(QueryError::Invalid(_)) => self.fetch_groups(function.value_counts_plan(tenant)).await?,
+                Err(QueryError::Unsupported(_)) => self.fetch_groups(function.value_counts_plan(tenant)).await?,
                 values => values?,
             }
         } else {

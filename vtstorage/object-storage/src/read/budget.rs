@@ -74,7 +74,7 @@ impl BucketRequestBudget {
         if self.try_charge_up_to(limit, bytes) {
             Ok(())
         } else {
-            Err(QueryError::Invalid(format!(
+            Err(QueryError::OverBucketLimit(format!(
                 "the query needs more than {limit} requests to the bucket, which cost {:.4} \
                  (--bucket.maxRequestsPerQuery): use a shorter time range",
                 self.pricing.price(limit)

@@ -135,7 +135,7 @@ impl BucketStore {
     ///
     /// # Errors
     /// Returns the errors of the engine. In addition, the stream yields [`QueryError::Storage`] if data in the bucket
-    /// is unreadable or corrupt, and [`QueryError::Invalid`] if the query needs too many requests.
+    /// is unreadable or corrupt, and [`QueryError::OverBucketLimit`] if the query needs too many requests.
     pub fn query_within(
         &self,
         engine: &Engine,

@@ -118,7 +118,7 @@ async fn ninety_days_take_few_requests() {
     let limited = cloud.open(&["--bucket.maxRequestsPerQuery=50", "--bucket.pricePerMillionReads=1000"]);
     let error = fixture.count(&limited, &runs, all_spans_query()).await.unwrap_err();
     assert!(
-        matches!(&error, QueryError::Invalid(message) if message.contains("50 requests to the bucket, which cost 0.0500"))
+        matches!(&error, QueryError::OverBucketLimit(message) if message.contains("50 requests to the bucket, which cost 0.0500"))
     );
     assert!(cloud.take_request_count() <= 50);
 

@@ -341,7 +341,7 @@ async fn node_is_only_queried_in_a_schema_that_it_supports() {
     let (_server, node) = start_and_connect(&fake).await;
     let rejected = node.query(test_query(), QueryContext::unlimited()).await.map(drop);
     assert!(
-        matches!(&rejected, Err(QueryError::Invalid(reason)) if reason.contains("release 1.2.3")),
+        matches!(&rejected, Err(QueryError::Unsupported(reason)) if reason.contains("release 1.2.3")),
         "{rejected:?}"
     );
     *fake.schemas.lock() = vec![1, 77];

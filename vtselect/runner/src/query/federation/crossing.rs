@@ -59,14 +59,17 @@ pub(super) fn opened_traces(fanout: &Fanout, plan: &QueryPlan) -> Option<Vec<Tra
     required_traces(plan).filter(|_| fanout.call.is_lookup)
 }
 
-/// Returns `None` if `work` runs out of time or memory.
+/// Returns `None` if `work` runs out of time, memory or bucket requests.
 pub(super) async fn within_budget<T>(
     deadline: Instant,
     work: impl Future<Output = Result<T, QueryError>>,
 ) -> Result<Option<T>, QueryError> {
     match tokio::time::timeout_at(deadline, work).await {
-        // The plan itself is valid, but during an upgrade, older storage nodes reject the search for crossing traces.
-        Err(_) | Ok(Err(QueryError::OverBudget { .. } | QueryError::Invalid(_))) => Ok(None),
+        // During an upgrade, older storage nodes reject the search for crossing traces.
+        Err(_)
+        | Ok(Err(QueryError::OverBudget { .. } | QueryError::Unsupported(_) | QueryError::OverBucketLimit(_))) => {
+            Ok(None)
+        }
         Ok(outcome) => outcome.map(Some),
     }
 }
