@@ -1,9 +1,9 @@
 //! Sends one request to one of several nodes, with failover.
 
 use super::connection::NodeHttpClient;
-use super::legacy_errors;
 use common_base::config::Period;
 use common_base::error_code::ErrorCode;
+use common_server::api::legacy_errors;
 use hyper::Method;
 use hyper::body::Bytes;
 use std::fmt::Write as _;

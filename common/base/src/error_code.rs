@@ -13,27 +13,48 @@ pub enum ErrorCode {
     AdminTokenRequired,
     /// The user lacks the `admin` or `tenant_admin` permission.
     AdminPermissionRequired,
-    /// The user lacks another permission, or has no access to the tenant.
+    /// The user lacks a permission that has no code of its own, or has no access to the tenant.
     PermissionDenied,
     UnknownPath,
+    /// The user lacks the `federate` permission, in all tenants or in the requested one.
+    FederatePermissionRequired,
+    /// A forwarded plan belongs to an erasure, and the user lacks the `erase` permission.
+    ErasurePlanDenied,
+    /// The node has no `--backup.url`.
+    BackupNotConfigured,
+    /// Another process has created or changed the backup of this name.
+    BackupConflict,
+    /// No backups belong to a known predecessor of this deployment.
+    UnknownPredecessor,
 }
 
 impl ErrorCode {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 10] = [
         Self::TlsRequired,
         Self::AdminTokenRequired,
         Self::AdminPermissionRequired,
         Self::PermissionDenied,
         Self::UnknownPath,
+        Self::FederatePermissionRequired,
+        Self::ErasurePlanDenied,
+        Self::BackupNotConfigured,
+        Self::BackupConflict,
+        Self::UnknownPredecessor,
     ];
 
-    fn name(self) -> &'static str {
+    /// The name by which the code is sent.
+    pub fn name(self) -> &'static str {
         match self {
             Self::TlsRequired => "tls_required",
             Self::AdminTokenRequired => "admin_token_required",
             Self::AdminPermissionRequired => "admin_permission_required",
             Self::PermissionDenied => "permission_denied",
             Self::UnknownPath => "unknown_path",
+            Self::FederatePermissionRequired => "federate_permission_required",
+            Self::ErasurePlanDenied => "erasure_plan_denied",
+            Self::BackupNotConfigured => "backup_not_configured",
+            Self::BackupConflict => "backup_conflict",
+            Self::UnknownPredecessor => "unknown_predecessor",
         }
     }
 
@@ -44,7 +65,11 @@ impl ErrorCode {
 
     /// Returns the code of a response, or `None` if it has none that this release knows.
     pub fn from_headers(headers: &HeaderMap) -> Option<Self> {
-        let name = headers.get(HEADER)?.to_str().ok()?;
+        Self::from_name(headers.get(HEADER)?.to_str().ok()?)
+    }
+
+    /// The inverse of [`Self::name`].
+    pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|code| code.name() == name)
     }
 }

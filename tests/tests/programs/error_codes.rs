@@ -41,6 +41,7 @@ fn missing_permissions_have_codes() {
     for (path, code) in [
         ("/cluster/settings", "admin_permission_required"),
         ("/select/logsql/query", "permission_denied"),
+        ("/select/plan", "federate_permission_required"),
     ] {
         assert_eq!(error_code(&server, path, "token").as_deref(), Some(code));
         assert_eq!(error_code(&server, path, "wrong"), None);

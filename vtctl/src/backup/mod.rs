@@ -12,6 +12,7 @@ use super::connection::NodeHttpClient;
 use super::requests::{self, NodeRequestError};
 use super::snapshots::{self, MemberAddress, SnapshotCommandError};
 use arguments::ExpiryArguments;
+use common_base::error_code::ErrorCode;
 use common_model::time::UnixNanos;
 use common_plan::query::scalar::format_rfc3339_seconds;
 use common_server::api::backups::{
@@ -38,7 +39,11 @@ pub(crate) enum BackupCommandError {
     #[error(transparent)]
     Snapshots(#[from] SnapshotCommandError),
     #[error("{addr}: {message}")]
-    Task { addr: String, message: String },
+    Task {
+        addr: String,
+        code: Option<ErrorCode>,
+        message: String,
+    },
     #[error("{0} runs a release without `vtctl backup`: upgrade it, or use `vtctl snapshot`")]
     Unsupported(String),
     #[error("unexpected response from the storage node: {0}")]
@@ -142,11 +147,10 @@ impl BackupCommand<'_> {
             };
             match self.run_on_any_node::<BackupInfo>("begin", &request).await {
                 // A copy of this deployment has the same schedule, and may have taken the name of this second.
-                Err(BackupCommandError::Task { message, .. })
-                    if name.is_none() && message.contains(&request.name) && attempts < MAX_DEFAULT_NAMES =>
-                {
-                    attempts += 1
-                }
+                Err(BackupCommandError::Task {
+                    code: Some(ErrorCode::BackupConflict),
+                    ..
+                }) if name.is_none() && attempts < MAX_DEFAULT_NAMES => attempts += 1,
                 begun => return begun.map(|backup| backup.name),
             }
             tokio::time::sleep(Duration::from_secs(1)).await;

@@ -3,8 +3,10 @@
 use super::{BackupCommand, BackupCommandError, BackupOutcome};
 use crate::connection::NodeHttpClient;
 use crate::requests::NodeRequestError;
+use common_base::error_code::ErrorCode;
 use common_server::api::admin::AdminEffectResponse;
-use common_server::api::backups::BackupTakeOverRequest;
+use common_server::api::backups::{BackupTakeOverRequest, BackupTakeOverResult};
+use common_server::api::legacy_errors;
 
 impl BackupCommand<'_> {
     pub(super) async fn take_over(
@@ -14,12 +16,16 @@ impl BackupCommand<'_> {
     ) -> Result<BackupOutcome, BackupCommandError> {
         let dry_run = !is_confirmed;
         let request = BackupTakeOverRequest { deployment, dry_run };
-        let response: AdminEffectResponse = self.run_on_any_node("take-over", &request).await?;
-        let text = format!("{}\n", response.effect);
-        if dry_run && !response.effect.ends_with("nothing to take over.") {
+        let BackupTakeOverResult {
+            effect,
+            changes_nothing,
+        } = self.run_on_any_node("take-over", &request).await?;
+        let changes_nothing = changes_nothing.unwrap_or_else(|| legacy_errors::take_over_changes_nothing(&effect));
+        let text = format!("{effect}\n");
+        if dry_run && !changes_nothing {
             return Err(BackupCommandError::NotConfirmed(text));
         }
-        Ok(BackupOutcome::new(text, &response))
+        Ok(BackupOutcome::new(text, &AdminEffectResponse { effect }))
     }
 }
 
@@ -34,19 +40,21 @@ pub(crate) async fn take_over_if_any(
         Ok(BackupOutcome { text, .. }) | Err(BackupCommandError::NotConfirmed(text)) => {
             Ok(Some(text.trim_end().to_owned()))
         }
-        Err(BackupCommandError::Unsupported(_)) => Ok(None),
-        Err(BackupCommandError::Request(error @ NodeRequestError::Rejected { status: 409, .. }))
-            if error.to_string().contains("no --backup.url") =>
-        {
-            Ok(None)
-        }
-        Err(BackupCommandError::Task { message, .. }) if message.starts_with("found no backups of a predecessor") => {
-            Ok(Some(
-                "No backups are taken over: none belong to a known predecessor of this deployment. If it replaces one \
+        Err(
+            BackupCommandError::Unsupported(_)
+            | BackupCommandError::Request(NodeRequestError::Rejected {
+                code: Some(ErrorCode::BackupNotConfigured),
+                ..
+            }),
+        ) => Ok(None),
+        Err(BackupCommandError::Task {
+            code: Some(ErrorCode::UnknownPredecessor),
+            ..
+        }) => Ok(Some(
+            "No backups are taken over: none belong to a known predecessor of this deployment. If it replaces one \
                  in `vtctl backup list`, run `vtctl backup take-over ID`."
-                    .to_owned(),
-            ))
-        }
+                .to_owned(),
+        )),
         Err(error) => Err(error),
     }
 }

@@ -4,7 +4,9 @@ use super::BackupCommandError;
 use crate::connection::NodeHttpClient;
 use crate::requests::{self, DEFAULT_TIMEOUT, NodeRequestError};
 use crate::usage::format_size;
+use common_base::error_code::ErrorCode;
 use common_server::api::backups::{BackupTaskId, BackupTaskStatus};
+use common_server::api::legacy_errors;
 use hyper::Method;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -38,7 +40,11 @@ pub(super) async fn run_task<T: DeserializeOwned>(
         let status = poll(client, addr, &task).await?;
         if let Some(message) = status.error {
             let addr = addr.to_owned();
-            return Err(BackupCommandError::Task { addr, message });
+            let code = match status.error_code {
+                Some(name) => ErrorCode::from_name(&name),
+                None => legacy_errors::infer_backup_task_code(&message),
+            };
+            return Err(BackupCommandError::Task { addr, code, message });
         }
         if let Some(result) = status.result {
             return Ok(serde_json::from_value(result)?);

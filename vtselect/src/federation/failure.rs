@@ -8,6 +8,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use common_base::error_code::ErrorCode;
 use common_plan::contract::QueryError;
+use common_server::api::legacy_errors;
 use tokio::time::timeout;
 
 /// The limit for responses other than results.
@@ -29,10 +30,8 @@ pub(super) enum MemberFailure {
     Late,
     #[error("it rejected the credentials (status 401); check the token or password")]
     Unauthenticated,
-    #[error("its credentials lack the {0} permission (status 403)")]
+    #[error("its credentials lack the {0} permission, or access to this tenant (status 403)")]
     MissingPermission(&'static str),
-    #[error("its credentials lack the federate permission for this tenant (status 403)")]
-    TenantDenied,
     #[error("it runs an older release than 0.6.0, or its URL has a wrong path")]
     NoFederation,
     #[error("it runs a release that does not support this query; upgrade it")]
@@ -72,17 +71,16 @@ impl MemberFailure {
         let status = response.status().as_u16();
         let code = ErrorCode::from_headers(response.headers());
         let body = to_bytes(response.into_body(), MAX_TEXT_BYTES).await.unwrap_or_default();
-        let text = String::from_utf8_lossy(&body);
+        let code = code.or_else(|| legacy_errors::infer_code(status, &String::from_utf8_lossy(&body)));
         match status {
             _ if code == Some(ErrorCode::TlsRequired) => Self::TlsRequired,
             300..=399 => Self::Redirect(status),
             401 => Self::Unauthenticated,
             // A node that lacks the route demands the permission of the parent path, or that of unknown paths.
-            403 if text.contains("no permission to select") => Self::NoFederation,
-            403 if text.contains("no permission to administer") => Self::WrongComponent(status),
-            403 if text.contains("no permission to erase") => Self::MissingPermission("erase"),
-            403 if text.contains("this tenant") => Self::TenantDenied,
-            403 if code == Some(ErrorCode::PermissionDenied) => Self::MissingPermission("federate"),
+            403 if code == Some(ErrorCode::PermissionDenied) => Self::NoFederation,
+            403 if code == Some(ErrorCode::AdminPermissionRequired) => Self::WrongComponent(status),
+            403 if code == Some(ErrorCode::ErasurePlanDenied) => Self::MissingPermission("erase"),
+            403 if code == Some(ErrorCode::FederatePermissionRequired) => Self::MissingPermission("federate"),
             404 | 405 => match is_query_node(client).await {
                 Some(true) => Self::NoFederation,
                 _ => Self::WrongComponent(status),

@@ -10,7 +10,9 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
+use common_base::error_code::ErrorCode;
 use common_cluster::NodeResponsePart;
+use common_model::ids::TenantId;
 use common_plan::contract::{PlanOptions, QueryContext, QueryError};
 use common_plan::query::{QueryPlan, QueryShape};
 use common_plan::wire::WireSchema;
@@ -41,8 +43,8 @@ const RESPONSE_HEADERS: [(&str, &str); 3] = [
     ("x-accel-buffering", "no"),
 ];
 
-/// A plan that its caller may run.
-struct AuthorizedPlan {
+/// A plan of another deployment.
+struct ForwardedPlan {
     plan: QueryPlan,
     schema: WireSchema,
     options: PlanOptions,
@@ -70,7 +72,14 @@ pub(super) async fn run_plan(
 ) -> Result<Response, PlanApiError> {
     let (head, body) = request.into_parts();
     let body = read_body(body, MAX_MESSAGE_BYTES, "plan").await?;
-    let plan = authorize(&service, &head, body)?;
+    let plan = parse_plan(&service, &head, body)?;
+    // Such a search also reads deleted data, so it needs the same access as an erasure.
+    if plan.options.for_erasure && !may_erase(&head, plan.plan.tenant) {
+        let message = "the user has no permission to erase in this tenant";
+        let mut response = PlanApiError::new(StatusCode::FORBIDDEN, message).into_response();
+        ErrorCode::ErasurePlanDenied.add_to(response.headers_mut());
+        return Ok(response);
+    }
     let info = member_info(&service);
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(async move {
@@ -86,7 +95,14 @@ pub(super) async fn run_plan(
     Ok((RESPONSE_HEADERS, response_body(info, receiver)).into_response())
 }
 
-fn authorize(service: &FederationService, head: &Parts, body: Bytes) -> Result<AuthorizedPlan, PlanApiError> {
+fn may_erase(head: &Parts, tenant: TenantId) -> bool {
+    match head.extensions.get::<Principal>() {
+        Some(user) => user.has_permission_in(Permission::Erase, tenant),
+        None => head.extensions.get::<AdminAccess>().is_some(),
+    }
+}
+
+fn parse_plan(service: &FederationService, head: &Parts, body: Bytes) -> Result<ForwardedPlan, PlanApiError> {
     let tenant = tenant_from_headers(&head.headers).map_err(|error| PlanApiError::bad_request(error.to_string()))?;
     let request = PlanRequest::decode(body).unwrap_or_default();
     let Some(encoded) = &request.query else {
@@ -100,23 +116,12 @@ fn authorize(service: &FederationService, head: &Parts, body: Bytes) -> Result<A
     if matches!(plan.shape, QueryShape::Usage(_)) {
         return Err(PlanApiError::bad_request("storage usage is not federated"));
     }
-    // Such a search also reads deleted data, so it needs the same access as an erasure.
-    let may_erase = match head.extensions.get::<Principal>() {
-        Some(user) => user.has_permission_in(Permission::Erase, tenant),
-        None => head.extensions.get::<AdminAccess>().is_some(),
-    };
-    if requested.is_for_erasure() && !may_erase {
-        return Err(PlanApiError::new(
-            StatusCode::FORBIDDEN,
-            "the user has no permission to erase in this tenant",
-        ));
-    }
     let mut caller = QueryCaller::from_extensions(&head.extensions);
     caller.scope = QueryScope::default();
     if let Some(user) = &request.user {
         caller.user = Some(forwarded_user(user, caller.user.as_deref()).into());
     }
-    Ok(AuthorizedPlan {
+    Ok(ForwardedPlan {
         is_lookup: request.is_lookup && required_traces(&plan).is_some(),
         plan,
         schema,
@@ -135,7 +140,7 @@ fn forwarded_user(user: &str, authenticated: Option<&str>) -> String {
 
 async fn execute(
     service: &FederationService,
-    plan: AuthorizedPlan,
+    plan: ForwardedPlan,
     sender: &mpsc::Sender<PlanFrame>,
 ) -> Result<(), QueryError> {
     plan.plan.check()?;
@@ -157,7 +162,7 @@ async fn execute(
 async fn send_result(
     service: &FederationService,
     session: &QuerySession,
-    plan: AuthorizedPlan,
+    plan: ForwardedPlan,
     sender: &mpsc::Sender<PlanFrame>,
 ) -> Result<(), QueryError> {
     let send = |result: AnswerFrame| {

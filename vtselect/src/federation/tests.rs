@@ -245,14 +245,26 @@ async fn a_rejected_query_is_explained_and_does_not_affect_later_ones() {
     let respond = |status: u16, text: &'static str| -> Router {
         Router::new().fallback(move || async move { (StatusCode::from_u16(status).unwrap(), text) })
     };
+    let deny = |code: &'static str| -> Router {
+        Router::new().fallback(move || async move { (StatusCode::FORBIDDEN, [("x-error-code", code)], "denied") })
+    };
     for (routes, expected) in [
         (respond(200, "<html>"), MemberFailure::WrongContent),
         (respond(302, ""), MemberFailure::Redirect(302)),
         (respond(401, ""), MemberFailure::Unauthenticated),
         (
-            respond(403, "the user has no access to this tenant"),
-            MemberFailure::TenantDenied,
+            deny("federate_permission_required"),
+            MemberFailure::MissingPermission("federate"),
         ),
+        (deny("erasure_plan_denied"), MemberFailure::MissingPermission("erase")),
+        (deny("admin_permission_required"), MemberFailure::WrongComponent(403)),
+        (deny("permission_denied"), MemberFailure::NoFederation),
+        // Release 0.4.0 sends no codes.
+        (
+            respond(403, "the user has no permission to select"),
+            MemberFailure::NoFederation,
+        ),
+        (respond(403, "denied by a proxy"), MemberFailure::Status(403)),
         (respond(404, ""), MemberFailure::WrongComponent(404)),
         (
             respond(404, "").route("/select/ui/session", get("{}")),

@@ -2,6 +2,7 @@
 
 use crate::lifecycle::MetadataError;
 use crate::snapshots::SnapshotError;
+use common_base::error_code::ErrorCode;
 use common_server::api::backups::{BACKUP_SNAPSHOT_PREFIX, LATEST_BACKUP};
 use std::io;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use vtstorage_object_storage::BucketError;
 /// The reason why a backup operation failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum BackupError {
+    /// vtctl 0.5.0 recognizes this error by `no --backup.url`.
     #[error("this node has no --backup.url: set it on all storage nodes (see docs/operate/backup.md)")]
     NotConfigured,
     #[error("a backup name must have 1 to 64 letters, digits, '-' and '_', got {0:?}")]
@@ -54,7 +56,7 @@ pub(super) enum BackupError {
          permanently first. Nothing was changed"
     )]
     LiveOwner { deployment: String, host: String },
-    /// vtctl recognizes this error by its first words.
+    /// vtctl 0.5.0 recognizes this error by its first words.
     #[error(
         "found no backups of a predecessor. The other deployments here ({0}) may be restore tests, which must not be \
          taken over. Only if this deployment replaces one that is lost, give that id as an argument"
@@ -88,6 +90,16 @@ pub(super) enum BackupError {
 }
 
 impl BackupError {
+    /// Returns the code of an error that clients handle.
+    pub(super) fn code(&self) -> Option<ErrorCode> {
+        match self {
+            Self::NotConfigured => Some(ErrorCode::BackupNotConfigured),
+            Self::Exists(_) | Self::Conflict(_) => Some(ErrorCode::BackupConflict),
+            Self::UnknownPredecessor(_) => Some(ErrorCode::UnknownPredecessor),
+            _ => None,
+        }
+    }
+
     /// True if the location does not allow a request, for example because it is a write-once bucket.
     pub(super) fn is_refusal(&self) -> bool {
         matches!(self, Self::Bucket(error) if error.is_denied())

@@ -10,10 +10,11 @@ use axum::middleware::from_fn;
 use axum::response::Response;
 use axum::routing::post;
 use axum::{Json, Router};
-use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
+use common_server::api::admin::AdminErrorResponse;
 use common_server::api::backups::{
     BackupCommitRequest, BackupDeleteRequest, BackupDeleteResult, BackupInfo, BackupListResult, BackupNameRequest,
-    BackupTakeOverRequest, BackupTaskId, BackupTaskStatus, BackupUploadRequest, BackupUploadResult, BackupVerifyResult,
+    BackupTakeOverRequest, BackupTakeOverResult, BackupTaskId, BackupTaskStatus, BackupUploadRequest,
+    BackupUploadResult, BackupVerifyResult,
 };
 use common_server::audit::AuditContext;
 use common_server::http::count_requests;
@@ -25,7 +26,7 @@ use utoipa::OpenApi;
 #[openapi(
     paths(begin, upload, commit, list, verify, delete, take_over, poll_task),
     components(schemas(
-        AdminEffectResponse,
+        BackupTakeOverResult,
         BackupInfo,
         BackupUploadResult,
         BackupListResult,
@@ -205,7 +206,7 @@ async fn delete(
 
 /// Takes over the backups of a deployment that is permanently gone.
 ///
-/// Waits until its lease has expired. The task's result is an `AdminEffectResponse`.
+/// Waits until its lease has expired. The task's result is a `BackupTakeOverResult`.
 #[utoipa::path(
     post,
     path = "/internal/backup/take-over",
@@ -276,6 +277,13 @@ where
     };
     match service.location().and_then(start) {
         Ok(task) => json_response(StatusCode::OK, task),
-        Err(error) => error_response(StatusCode::CONFLICT, error),
+        Err(error) => {
+            let code = error.code();
+            let mut response = error_response(StatusCode::CONFLICT, error);
+            if let Some(code) = code {
+                code.add_to(response.headers_mut());
+            }
+            response
+        }
     }
 }

@@ -7,8 +7,9 @@ use super::location::{BackupCatalog, BackupLocation};
 use super::service::BackupService;
 use crate::snapshots::RestoreRecord;
 use common_model::time::UnixNanos;
-use common_server::api::admin::AdminEffectResponse;
-use common_server::api::backups::{BackupDeleteRequest, BackupDeleteResult, BackupTakeOverRequest};
+use common_server::api::backups::{
+    BackupDeleteRequest, BackupDeleteResult, BackupTakeOverRequest, BackupTakeOverResult,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Time that a stopped original has to return and claim its backups from a clone. It covers a weekend.
@@ -124,7 +125,7 @@ fn deployments(catalog: &BackupCatalog) -> BTreeSet<String> {
 
 impl BackupService {
     /// Makes this deployment the successor of another, and describes the effect. It is safe to repeat.
-    pub(super) async fn take_over(&self, request: &BackupTakeOverRequest) -> Result<AdminEffectResponse, BackupError> {
+    pub(super) async fn take_over(&self, request: &BackupTakeOverRequest) -> Result<BackupTakeOverResult, BackupError> {
         let location = self.location()?;
         let own = self.deployment_for_request(request.dry_run).await?;
         let catalog = location.catalog().await?;
@@ -153,9 +154,12 @@ impl BackupService {
             } else {
                 "The predecessor's backups already belong to this deployment"
             };
-            // vtctl asks for no confirmation if the effect ends with these words.
+            // vtctl 0.5.0 asks for no confirmation if the effect ends with these words.
             let effect = format!("{reason}, so there is nothing to take over.{erasures}");
-            return Ok(AdminEffectResponse { effect });
+            return Ok(BackupTakeOverResult {
+                effect,
+                changes_nothing: Some(erasures.is_empty()),
+            });
         }
         let Some(target) = target.filter(|target| foreign_owners.values().any(|owner| owner == target)) else {
             let others: Vec<String> = foreign_owners.into_keys().collect();
@@ -175,7 +179,10 @@ impl BackupService {
             location.url(),
             names.join(", ")
         );
-        Ok(AdminEffectResponse { effect })
+        Ok(BackupTakeOverResult {
+            effect,
+            changes_nothing: Some(false),
+        })
     }
 
     /// Returns a sentence to append to a warning about the backups of `others`. It is empty unless the predecessor is

@@ -3,6 +3,7 @@
 
 use super::error::BackupError;
 use crate::lifecycle::random_u64;
+use common_base::error_code::ErrorCode;
 use common_server::api::backups::{BackupTaskId, BackupTaskStatus};
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -37,10 +38,25 @@ impl TaskProgress {
     }
 }
 
+#[derive(Clone)]
+struct TaskFailure {
+    message: String,
+    code: Option<ErrorCode>,
+}
+
+impl From<BackupError> for TaskFailure {
+    fn from(error: BackupError) -> Self {
+        Self {
+            message: error.to_string(),
+            code: error.code(),
+        }
+    }
+}
+
 #[derive(Default)]
 struct BackupTask {
     progress: Arc<TaskProgress>,
-    outcome: watch::Sender<Option<Result<Value, String>>>,
+    outcome: watch::Sender<Option<Result<Value, TaskFailure>>>,
     polled: Notify,
 }
 
@@ -95,8 +111,7 @@ impl BackupTasks {
             if let Err(error) = &outcome {
                 tracing::warn!(operation, %error, "a backup operation failed");
             }
-            task.outcome
-                .send_replace(Some(outcome.map_err(|error| error.to_string())));
+            task.outcome.send_replace(Some(outcome.map_err(TaskFailure::from)));
             // The result stays available, in case the response that carries it is lost.
             task.wait_until_abandoned().await;
         } else {
@@ -112,10 +127,14 @@ impl BackupTasks {
         let mut outcomes = task.outcome.subscribe();
         let _ = timeout(POLL_WAIT, outcomes.wait_for(Option::is_some)).await;
         let outcome = outcomes.borrow().clone();
+        let failure = outcome.as_ref().and_then(|outcome| outcome.as_ref().err());
         Some(BackupTaskStatus {
             done_bytes: task.progress.done_bytes.load(Ordering::Relaxed),
             total_bytes: task.progress.total_bytes.load(Ordering::Relaxed),
-            error: outcome.as_ref().and_then(|outcome| outcome.as_ref().err().cloned()),
+            error: failure.map(|failure| failure.message.clone()),
+            error_code: failure
+                .and_then(|failure| failure.code)
+                .map(|code| code.name().to_owned()),
             result: outcome.and_then(Result::ok),
         })
     }
@@ -125,6 +144,16 @@ impl BackupTasks {
 mod tests {
     use super::*;
     use tokio::sync::oneshot;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_failed_task_reports_its_error_code() {
+        let tasks = BackupTasks::default();
+        let failing = |_| std::future::ready(Err::<(), _>(BackupError::Exists("daily".to_owned())));
+        let id = tasks.start("test", failing).unwrap().task;
+        let status = tasks.poll(&id).await.unwrap();
+        assert_eq!(status.error.as_deref(), Some("backup daily already exists"));
+        assert_eq!(status.error_code.as_deref(), Some("backup_conflict"));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_task_runs_only_while_it_is_polled() {

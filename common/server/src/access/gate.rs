@@ -223,6 +223,7 @@ fn verb(permission: Permission) -> &'static str {
 fn forbidden(user: &AuthUser, permission: Permission, reason: String) -> AuthRejection {
     let code = match permission {
         Permission::Admin | Permission::TenantAdmin => ErrorCode::AdminPermissionRequired,
+        Permission::Federate => ErrorCode::FederatePermissionRequired,
         _ => ErrorCode::PermissionDenied,
     };
     let message = if user.groups_truncated() {

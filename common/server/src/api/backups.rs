@@ -80,6 +80,18 @@ pub struct BackupTaskStatus {
     /// The result, with the schema that the operation names.
     pub result: Option<Value>,
     pub error: Option<String>,
+    /// The cause of some errors: `backup_conflict` or `unknown_predecessor`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_code: Option<String>,
+}
+
+/// Describes what a takeover did or, for a dry run, would do.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+pub struct BackupTakeOverResult {
+    /// The description, for an operator to read.
+    pub effect: String,
+    /// True if there are neither backups nor erasure requests to take over. Release 0.5.0 omits it.
+    pub changes_nothing: Option<bool>,
 }
 
 /// Whether a backup can be restored.

@@ -35,6 +35,7 @@ async fn a_restore_test_is_never_suggested() {
     let service = &replacement.service;
     let repeated = service.take_over(&BackupTakeOverRequest::default()).await.unwrap();
     assert!(repeated.effect.ends_with("nothing to take over."));
+    assert_eq!(repeated.changes_nothing, Some(true));
     let taken_over = service.list().await.unwrap().taken_over;
     assert_eq!(taken_over, [original_id]);
 
