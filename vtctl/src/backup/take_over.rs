@@ -52,7 +52,7 @@ pub(crate) async fn take_over_if_any(
             ..
         }) => Ok(Some(
             "No backups are taken over: none belong to a known predecessor of this deployment. If it replaces one \
-                 in `vtctl backup list`, run `vtctl backup take-over ID`."
+             in `vtctl backup list`, run `vtctl backup take-over ID`."
                 .to_owned(),
         )),
         Err(error) => Err(error),

@@ -118,7 +118,9 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
     api.execute_json(&request, None, move |engine, query, out| {
         let mut edges = match query_edges(engine, query, ServiceGraphQuery::details()) {
             // Storage nodes of an earlier release do not support all details, and addresses may be too many.
-            Err(ExecError::Source(QueryError::Unsupported(_) | QueryError::OverBucketLimit(_) | QueryError::OverBudget { .. })) => {
+            Err(ExecError::Source(
+                QueryError::Unsupported(_) | QueryError::OverBucketLimit(_) | QueryError::OverBudget { .. },
+            )) => {
                 let message = "the graph lacks the details of calls: they exceed --search.maxMemoryPerQuery, or a storage \
                     node does not support them";
                 engine.limits().caveats().add(CaveatReason::LimitReached, message);
