@@ -19,7 +19,7 @@ use super::usage::UsageArguments;
 use super::verdict::VerdictArguments;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use clap_complete::Shell;
-use common_base::config::Period;
+use common_base::config::{Period, ShortHelp};
 use common_model::date::Date;
 use serde_json::{Value, json};
 use std::ffi::OsString;
@@ -27,6 +27,26 @@ use std::ffi::OsString;
 /// Footer of each command's help, so that the help itself need not list the shared flags.
 const SHARED_FLAGS_NOTE: &str =
     "See `vtctl --help` for the flags of all commands: --addr, --yes, --json, TLS and credentials.";
+
+const SHORT_HELP: ShortHelp = ShortHelp {
+    about: "Inspect and administer a vt cluster or a vtsingle",
+    commands: &[
+        ("status", "Show the health of the deployment"),
+        ("settings", "Show or change the retention and other settings"),
+        ("usage", "Show storage usage by tenant, service or attribute"),
+        ("backup", "Create, list, verify or delete backups"),
+        ("import", "Import spans from files or from another tracing backend"),
+        ("export", "Export spans to Parquet or OTLP files"),
+        ("members", "List the storage nodes"),
+        ("drain", "Move all spans off a node, which then leaves the cluster"),
+    ],
+    flags: &[
+        ("addr", "A vtsingle, or any node of a cluster"),
+        ("yes", "Apply a change that is hard to undo"),
+        ("json", "Print the response as JSON"),
+    ],
+    example: &["--addr=localhost:10428 status"],
+};
 
 /// Inspect and administer a vt cluster or a vtsingle.
 ///
@@ -495,6 +515,7 @@ impl CliArguments {
         let line = super::flags::reorder_arguments(&command, line);
         let command = super::flags::bind_environment(command, variables, &line);
         let command = command.mut_subcommands(add_shared_flags_note);
+        let command = SHORT_HELP.attach_if_requested(command, &line);
         Self::from_arg_matches(&command.try_get_matches_from(line)?)
     }
 }
@@ -577,6 +598,12 @@ pub(crate) mod tests {
     /// Parses the space-separated arguments that follow `vtctl`.
     pub(crate) fn parse_line(line: &str) -> Result<CliArguments, clap::Error> {
         CliArguments::parse_command_line(["vtctl"].into_iter().chain(line.split(' ')).map(OsString::from), &[])
+    }
+
+    #[test]
+    fn short_help_is_valid() {
+        let problems = SHORT_HELP.problems(&CliArguments::command());
+        assert!(problems.is_empty(), "{problems:#?}");
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The flags of `vtsingle`: its listen addresses and the flags of its components.
 
 use clap::{Args, Command};
-use common_base::config::ListenAddr;
+use common_base::config::{ListenAddr, ShortHelp};
 use common_base::memory::MemoryConfig;
 use common_base::telemetry::LoggerConfig;
 use common_base::tls::OtlpGrpcTlsConfig;
@@ -63,16 +63,46 @@ pub struct SingleConfig {
     pub logger: LoggerConfig,
 }
 
-/// Returns the clap command with name, version and description, but without flags.
+const SHORT_HELP: ShortHelp = ShortHelp {
+    about: "The vt tracing backend in one process: receives, stores and queries spans",
+    commands: &[],
+    flags: &[
+        ("storageDataPath", "Directory for stored spans"),
+        ("retentionPeriod", "How long spans are kept"),
+        (
+            "retention.maxDiskUsagePercent",
+            "Delete the oldest day above this; 0: off",
+        ),
+        ("httpListenAddr", "Web UI, queries and OTLP/HTTP"),
+        ("otlpGRPCListenAddr", "OTLP/gRPC"),
+        ("bucket.url", "Object storage for older spans"),
+        ("backup.url", "Location of backups"),
+        ("notifier.url", "Alertmanager that receives anomalies"),
+        ("auth.config", "Users and permissions; open without it"),
+        ("memory.allowedBytes", "Memory budget; 0: automatic"),
+        ("config", "TOML file whose keys are flag names"),
+    ],
+    example: &["--storageDataPath=vt-data --retentionPeriod=30d"],
+};
+
+/// Returns the clap command with the binary's name, version, description and short help, but no flags.
 pub fn command() -> Command {
-    Command::new("vtsingle")
-        .version(common_base::version::with_commit())
-        .about("The vt distributed tracing backend in a single process: receives spans, stores them on disk and serves queries")
+    let command = Command::new("vtsingle").version(common_base::version::with_commit()).about(
+        "The vt distributed tracing backend in a single process: receives spans, stores them on disk and serves queries",
+    );
+    SHORT_HELP.attach_to_server::<SingleConfig>(command)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use common_base::config::build_command;
+
+    #[test]
+    fn short_help_is_valid() {
+        let problems = SHORT_HELP.problems(&build_command::<SingleConfig>(command()));
+        assert!(problems.is_empty(), "{problems:#?}");
+    }
 
     #[test]
     fn flags_of_the_components_do_not_clash() {

@@ -1,6 +1,7 @@
 //! A load generator for capacity tests. It sends realistic traces at a given rate, reads back a sample of the
 //! acknowledged ones, and counts missing spans. It uses only the public protocols.
 
+mod arguments;
 mod connection;
 mod corpus;
 mod exporters;
@@ -13,6 +14,7 @@ mod traffic;
 mod verify;
 mod zipkin;
 
+pub use arguments::GeneratorArguments;
 pub use connection::Protocol;
 pub use corpus::write_corpus;
 pub use exporters::ExportBatch;
@@ -47,7 +49,7 @@ pub struct GeneratorOptions {
     #[arg(long, default_value_t = 60)]
     pub seconds: u64,
     /// Backfills --spans spans that are spread over this much time before now, such as 30d, as fast as they are accepted
-    #[arg(long, value_parser = Period::parse_seconds, conflicts_with_all = ["rate", "seconds"])]
+    #[arg(long, value_name = "PERIOD", value_parser = Period::parse_seconds, conflicts_with_all = ["rate", "seconds"])]
     pub history: Option<Period>,
     /// How many spans --history or --corpus has
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..))]

@@ -16,6 +16,7 @@ mod cross_origin;
 mod erasure;
 mod error_codes;
 mod genai;
+mod help;
 mod import;
 mod isolation;
 mod jaeger_and_zipkin;

@@ -5,7 +5,7 @@ use crate::config::InsertConfig;
 use crate::listeners::OtherProtocolsConfig;
 use crate::masking::MaskConfig;
 use clap::{Args, Command};
-use common_base::config::{ListenAddr, Period};
+use common_base::config::{ListenAddr, Period, ShortHelp};
 use common_base::memory::MemoryConfig;
 use common_base::telemetry::LoggerConfig;
 use common_base::tls::OtlpGrpcTlsConfig;
@@ -63,16 +63,40 @@ pub struct InsertNodeConfig {
     pub logger: LoggerConfig,
 }
 
-/// Returns the clap command with the binary's name, version and description, but no flags.
+const SHORT_HELP: ShortHelp = ShortHelp {
+    about: "Insert node of vt: receives spans and replicates them to the storage nodes",
+    commands: &[],
+    flags: &[
+        ("storageNode", "Storage nodes, separated by commas"),
+        ("httpListenAddr", "OTLP over HTTP and gRPC"),
+        ("otlpGRPCListenAddr", "Additional OTLP/gRPC port, such as :4317"),
+        ("mask.config", "Rules that mask sensitive values"),
+        ("cluster.secretFile", "Secret that all nodes share"),
+        ("auth.config", "Users and permissions; open without it"),
+        ("memory.allowedBytes", "Memory budget; 0: automatic"),
+        ("config", "TOML file whose keys are flag names"),
+    ],
+    example: &["--storageNode=s1:10491,s2:10491,s3:10491"],
+};
+
+/// Returns the clap command with the binary's name, version, description and short help, but no flags.
 pub fn command() -> Command {
-    Command::new("vtinsert").version(common_base::version::with_commit()).about(
+    let command = Command::new("vtinsert").version(common_base::version::with_commit()).about(
         "Insert node of the vt distributed tracing backend: receives spans and replicates them to the storage nodes",
-    )
+    );
+    SHORT_HELP.attach_to_server::<InsertNodeConfig>(command)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use common_base::config::build_command;
+
+    #[test]
+    fn short_help_is_valid() {
+        let problems = SHORT_HELP.problems(&build_command::<InsertNodeConfig>(command()));
+        assert!(problems.is_empty(), "{problems:#?}");
+    }
 
     #[test]
     fn component_flags_do_not_conflict() {

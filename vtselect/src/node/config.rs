@@ -3,7 +3,7 @@
 use crate::config::SelectConfig;
 use crate::federation::MemberCredentialsConfig;
 use clap::{Args, Command};
-use common_base::config::{ListenAddr, Period};
+use common_base::config::{ListenAddr, Period, ShortHelp};
 use common_base::memory::MemoryConfig;
 use common_base::telemetry::LoggerConfig;
 use common_cluster::DEFAULT_SLOW_NODE_THRESHOLD_MILLIS;
@@ -68,16 +68,40 @@ pub struct SelectNodeConfig {
     pub logger: LoggerConfig,
 }
 
-/// Returns the clap command, without any flags added.
+const SHORT_HELP: ShortHelp = ShortHelp {
+    about: "Select node of vt: serves queries over the data on the storage nodes",
+    commands: &[],
+    flags: &[
+        ("storageNode", "Storage nodes, separated by commas"),
+        ("httpListenAddr", "Web UI and query APIs"),
+        ("search.maxQueryDuration", "Time limit of a query"),
+        ("notifier.url", "Alertmanager that receives anomalies"),
+        ("cluster.secretFile", "Secret that all nodes share"),
+        ("auth.config", "Users and permissions; open without it"),
+        ("memory.allowedBytes", "Memory budget; 0: automatic"),
+        ("config", "TOML file whose keys are flag names"),
+    ],
+    example: &["--storageNode=s1:10491,s2:10491,s3:10491"],
+};
+
+/// Returns the clap command with the binary's name, version, description and short help, but no flags.
 pub fn command() -> Command {
-    Command::new("vtselect")
+    let command = Command::new("vtselect")
         .version(common_base::version::with_commit())
-        .about("Select node of the vt distributed tracing backend: serves queries over the data on the storage nodes")
+        .about("Select node of the vt distributed tracing backend: serves queries over the data on the storage nodes");
+    SHORT_HELP.attach_to_server::<SelectNodeConfig>(command)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use common_base::config::build_command;
+
+    #[test]
+    fn short_help_is_valid() {
+        let problems = SHORT_HELP.problems(&build_command::<SelectNodeConfig>(command()));
+        assert!(problems.is_empty(), "{problems:#?}");
+    }
 
     #[test]
     fn component_flags_do_not_conflict() {

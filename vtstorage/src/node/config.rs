@@ -8,7 +8,7 @@ use crate::server::ServerConfig;
 use crate::snapshots::SnapshotConfig;
 use crate::transfer::TransferConfig;
 use clap::{Args, Command};
-use common_base::config::ListenAddr;
+use common_base::config::{ListenAddr, ShortHelp};
 use common_base::memory::MemoryConfig;
 use common_base::telemetry::LoggerConfig;
 use common_base::tls::InternalTlsConfig;
@@ -73,16 +73,50 @@ fn parse_slots(text: &str) -> Result<u16, InvalidSlotCount> {
     slots.ok_or(InvalidSlotCount)
 }
 
-/// Returns the command definition of the binary, without its flags.
+const SHORT_HELP: ShortHelp = ShortHelp {
+    about: "Storage node of vt: stores spans on disk and replicates them within a cluster",
+    commands: &[],
+    flags: &[
+        ("storageDataPath", "Directory for stored spans"),
+        ("retentionPeriod", "How long spans are kept"),
+        (
+            "retention.maxDiskUsagePercent",
+            "Delete the oldest day above this; 0: off",
+        ),
+        ("httpListenAddr", "Address for other nodes and vtctl"),
+        ("cluster.peers", "Storage nodes, separated by commas"),
+        ("cluster.advertiseAddr", "Address at which others reach this node"),
+        ("cluster.secretFile", "Secret that all nodes share"),
+        ("replicationFactor", "Number of replicas of each span"),
+        ("bucket.url", "Object storage for older spans"),
+        ("backup.url", "Location of backups"),
+        ("memory.allowedBytes", "Memory budget; 0: automatic"),
+        ("config", "TOML file whose keys are flag names"),
+    ],
+    example: &[
+        "--storageDataPath=vt-data --cluster.advertiseAddr=s1:10491",
+        "--cluster.peers=s1:10491,s2:10491,s3:10491",
+    ],
+};
+
+/// Returns the clap command with the binary's name, version, description and short help, but no flags.
 pub fn command() -> Command {
-    Command::new("vtstorage").version(common_base::version::with_commit()).about(
+    let command = Command::new("vtstorage").version(common_base::version::with_commit()).about(
         "Storage node of vt, a distributed tracing backend: stores spans on disk and replicates them within a cluster",
-    )
+    );
+    SHORT_HELP.attach_to_server::<StorageNodeConfig>(command)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use common_base::config::build_command;
+
+    #[test]
+    fn short_help_is_valid() {
+        let problems = SHORT_HELP.problems(&build_command::<StorageNodeConfig>(command()));
+        assert!(problems.is_empty(), "{problems:#?}");
+    }
 
     #[test]
     fn component_flags_do_not_conflict() {

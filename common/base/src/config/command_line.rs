@@ -11,6 +11,7 @@ const DASHES: [char; 4] = ['-', '–', '—', '−'];
 /// The action that a command line requests.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum CliAction {
+    ShortHelp,
     Help,
     Version,
     /// The flags and their values, in command-line order.
@@ -42,7 +43,8 @@ pub(super) fn parse(
         };
         let Some(definition) = definitions.get(name) else {
             return match name {
-                "h" | "help" => Ok(CliAction::Help),
+                "h" => Ok(CliAction::ShortHelp),
+                "help" => Ok(CliAction::Help),
                 "version" | "V" => Ok(CliAction::Version),
                 _ => Err(ConfigError::UnknownFlag {
                     name: name.to_owned(),

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 pub enum LoadOutcome<C> {
     /// Run with these values.
     Run(C, EffectiveFlags),
-    /// `--help` or `--version` was requested: print this to standard output and exit with status 0.
+    /// `-h`, `--help` or `--version` was requested: print this to standard output and exit with status 0.
     Print(String),
 }
 
@@ -54,9 +54,10 @@ pub fn load<C: Args>(
     args: impl IntoIterator<Item = OsString>,
     env: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<LoadOutcome<C>, ConfigError> {
-    let command = build_command::<C>(command);
+    let mut command = build_command::<C>(command);
     let definitions = FlagDefinitions::from_command(&command);
     let cli_flags = match command_line::parse(&definitions, args.into_iter().skip(1))? {
+        CliAction::ShortHelp => return Ok(LoadOutcome::Print(command.render_help().to_string())),
         CliAction::Help => return Ok(LoadOutcome::Print(help(command, &definitions))),
         CliAction::Version => return Ok(LoadOutcome::Print(command.render_version())),
         CliAction::Run(cli_flags) => cli_flags,
@@ -105,7 +106,7 @@ pub fn load_or_exit<C: Args>(command: Command) -> (C, EffectiveFlags) {
 }
 
 /// Returns `command` with the flags of `C` and the loader's own, as used by the layers and the documentation.
-pub(super) fn build_command<C: Args>(command: Command) -> Command {
+pub fn build_command<C: Args>(command: Command) -> Command {
     // clap would otherwise use the doc comments of the structs as the binary's description.
     let about = command.get_about().cloned().unwrap_or_default();
     let command = LoaderConfig::augment_args(C::augment_args(command));
@@ -291,7 +292,8 @@ fn help(command: Command, definitions: &FlagDefinitions) -> String {
          line, environment, file, defaults."
     );
     let command = command.mut_args(|arg| extend_flag_help(arg, definitions));
-    command.after_help(rule).render_help().to_string()
+    // The override is the short help.
+    command.override_help(None).after_help(rule).render_help().to_string()
 }
 
 /// Adds the flag's environment variable to its help, and uses VALUE as the placeholder where clap derived one from the

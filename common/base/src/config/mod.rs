@@ -47,6 +47,7 @@ mod markdown;
 mod other_binaries;
 mod period;
 mod redact;
+mod short_help;
 #[cfg(test)]
 mod tests;
 mod unsupported_flags;
@@ -55,8 +56,9 @@ pub use byte_size::{ByteSize, ByteSizeError};
 pub use effective::{EffectiveFlag, EffectiveFlags, FlagSource};
 pub use error::ConfigError;
 pub use listen_addr::ListenAddr;
-pub use loader::{LoadOutcome, load, load_or_exit};
+pub use loader::{LoadOutcome, build_command, load, load_or_exit};
 pub use markdown::{FlagTable, flag_names};
 pub use other_binaries::{SERVER_FLAGS, VTCTL_FLAGS};
 pub use period::{Period, PeriodError};
 pub use redact::redact_secrets;
+pub use short_help::ShortHelp;

@@ -284,7 +284,7 @@ fn secrets_appear_in_no_message() {
 
 #[test]
 fn help_lists_flags_with_defaults_and_variables() {
-    for flag in ["-help", "--help", "-h"] {
+    for flag in ["-help", "--help"] {
         let Ok(LoadOutcome::Print(help)) = try_load(&[flag], &[]) else {
             panic!("expected help")
         };
