@@ -1,5 +1,8 @@
 //! Finds the intact parts of a damaged document: other documents, elements of lists, and spans.
 //!
+//! Each `{` is tried as the start of an object. An intact object is read and skipped. In any other, the search continues
+//! with the nested objects. A damaged *group*, which is a resource with its spans, is also rebuilt from its valid spans.
+//!
 //! A span is only taken together with its own resource. After a gap, the last resource that was seen may be that of
 //! another service.
 
@@ -20,13 +23,16 @@ const MAX_SCANS_PER_BYTE: usize = 32;
 /// A shorter object cannot hold the IDs of a span.
 const MIN_RECORD_BYTES: usize = 24;
 
+/// The key of the outermost list of an OTLP request or a Tempo trace.
 static REQUEST: LazyLock<Regex> = LazyLock::new(|| pattern(r#""(resourceSpans | resource_spans | batches)""#));
+/// The key of a resource, which Jaeger calls a process.
 static RESOURCE: LazyLock<Regex> = LazyLock::new(|| pattern(r#""(resource | processes | process)" \s* :"#));
 /// Keys of the formats that keep the resource outside the span.
 static DEPENDENT_SPAN: LazyLock<Regex> = LazyLock::new(|| pattern(r#"(UnixNano | unix_nano | processID)""#));
 /// The start of OTLP's `ResourceSpans` or of a Jaeger trace.
 static SPAN_GROUP: LazyLock<Regex> =
     LazyLock::new(|| pattern(r#"^\{ \s* "(resource | scope_?[sS]pans | traceID | processes | spans)""#));
+/// The start of a list of spans, including its `[`.
 static SPAN_LIST: LazyLock<Regex> = LazyLock::new(|| pattern(r#""spans" \s* : \s* \["#));
 
 #[derive(Default)]
@@ -38,6 +44,20 @@ pub(super) struct SalvagedParts {
     pub(super) log_entries: Vec<Range<usize>>,
 }
 
+/// The content of the text that starts at one `{`.
+enum ObjectContent {
+    /// Spans with their resources.
+    Spans(ParsedSpans),
+    ZipkinSpan,
+    LogEntry,
+    /// Invalid or incomplete JSON.
+    Damaged,
+    /// Of no use as a whole, such as a wrapper, an attribute or a span without its resource.
+    Other,
+    /// Reading it exceeded the limits for the file.
+    TooLarge,
+}
+
 /// Reads the objects that start in the first `limit` bytes of `text`.
 pub(super) fn salvage(text: &[u8], limit: usize) -> SalvagedParts {
     let mut parts = SalvagedParts::default();
@@ -46,10 +66,10 @@ pub(super) fn salvage(text: &[u8], limit: usize) -> SalvagedParts {
         return parts;
     }
     let mut zipkin_spans = Vec::new();
-    let mut budget = text.len().saturating_mul(MAX_SCANS_PER_BYTE);
-    let mut position = 0;
+    let mut scan_budget = text.len().saturating_mul(MAX_SCANS_PER_BYTE);
+    let mut intact_end = 0;
     for start in memchr::memchr_iter(b'{', &text[..limit]) {
-        if start < position || budget == 0 {
+        if start < intact_end || scan_budget == 0 {
             continue;
         }
         let scan = BracketMatcher::default().scan(&text[start..]);
@@ -58,28 +78,23 @@ pub(super) fn salvage(text: &[u8], limit: usize) -> SalvagedParts {
             ScanResult::Open => text.len(),
         };
         let object = &text[start..end];
-        budget = budget.saturating_sub(object.len());
+        scan_budget = scan_budget.saturating_sub(object.len());
         if object.len() < MIN_RECORD_BYTES {
             continue;
         }
-        match matches!(scan, ScanResult::Closed(_)).then(|| parse_json(object)) {
-            Some(Ok(parsed)) if is_self_contained(object, &parsed.spans) => {
-                if parsed.spans.len() == 1 && memchr::memmem::find(object, b"\"localEndpoint\"").is_some() {
-                    zipkin_spans.push(object);
-                } else {
-                    parts.parsed.append(parsed);
-                }
-            }
-            None | Some(Err(RecordError::InvalidJson { .. } | RecordError::Truncated)) => {
+        match read_object(object, scan) {
+            ObjectContent::Spans(parsed) => parts.parsed.append(parsed),
+            ObjectContent::ZipkinSpan => zipkin_spans.push(object),
+            ObjectContent::LogEntry => parts.log_entries.push(start..end),
+            ObjectContent::Damaged => {
                 parts.parsed.append(read_damaged_group(object).unwrap_or_default());
                 continue;
             }
-            Some(Err(RecordError::FileTooLarge)) => break,
-            Some(_) if is_log_entry(object) => parts.log_entries.push(start..end),
-            Some(_) => continue,
+            ObjectContent::Other => continue,
+            ObjectContent::TooLarge => break,
         }
         parts.intact.push(start..end);
-        position = end;
+        intact_end = end;
     }
     // The two halves of a shared Zipkin span are only recognized in one list.
     let list = [b"[", zipkin_spans.join(&b',').as_slice(), b"]"].concat();
@@ -87,6 +102,26 @@ pub(super) fn salvage(text: &[u8], limit: usize) -> SalvagedParts {
     parts
 }
 
+fn read_object(object: &[u8], scan: ScanResult) -> ObjectContent {
+    if !matches!(scan, ScanResult::Closed(_)) {
+        return ObjectContent::Damaged;
+    }
+    match parse_json(object) {
+        Ok(parsed) if is_self_contained(object, &parsed.spans) => {
+            if parsed.spans.len() == 1 && memchr::memmem::find(object, b"\"localEndpoint\"").is_some() {
+                ObjectContent::ZipkinSpan
+            } else {
+                ObjectContent::Spans(parsed)
+            }
+        }
+        Err(RecordError::InvalidJson { .. } | RecordError::Truncated) => ObjectContent::Damaged,
+        Err(RecordError::FileTooLarge) => ObjectContent::TooLarge,
+        _ if is_log_entry(object) => ObjectContent::LogEntry,
+        _ => ObjectContent::Other,
+    }
+}
+
+/// True if `spans`, which were parsed from `object`, are real spans and need no resource from outside it.
 fn is_self_contained(object: &[u8], spans: &[Span]) -> bool {
     // Links and references have IDs too, but no time.
     let has_times = spans.iter().any(|span| span.start.0 > 0);
@@ -94,6 +129,7 @@ fn is_self_contained(object: &[u8], spans: &[Span]) -> bool {
     !spans.is_empty() && (REQUEST.is_match(object) || (has_times && has_resource()))
 }
 
+/// Returns the valid spans of a group, unless its resource is lost.
 fn read_damaged_group(group: &[u8]) -> Option<ParsedSpans> {
     if !SPAN_GROUP.is_match(group) {
         return None;
@@ -109,8 +145,11 @@ fn without_damaged_spans(group: &[u8]) -> Option<Vec<u8>> {
     let mut rest = group;
     while let Some(list) = SPAN_LIST.find(rest) {
         let (before, elements) = rest.split_at(list.end());
-        // This list belongs to a record that was appended to the torn one.
-        if REQUEST.is_match(before) || RESOURCE.find_iter(before).count() > usize::from(repaired.is_empty()) {
+        // A group has at most one resource before its first list. Another resource, or a request, starts a record that
+        // was appended to the torn one.
+        let is_first_list = repaired.is_empty();
+        let own_resources = usize::from(is_first_list);
+        if REQUEST.is_match(before) || RESOURCE.find_iter(before).count() > own_resources {
             break;
         }
         repaired.extend_from_slice(before);
@@ -122,6 +161,7 @@ fn without_damaged_spans(group: &[u8]) -> Option<Vec<u8>> {
     if repaired.is_empty() {
         return None;
     }
+    // Keep the rest if it is intact, because the resource can follow the spans. Otherwise, end the group here.
     let whole = [&repaired, rest].concat();
     if is_json(&whole) {
         return Some(whole);
@@ -132,13 +172,15 @@ fn without_damaged_spans(group: &[u8]) -> Option<Vec<u8>> {
     Some(repaired)
 }
 
-/// Returns the text after the last element.
+/// Appends the valid objects at the start of `elements` to the open list in `out`. Returns the text after the last
+/// element.
 fn copy_valid_elements<'a>(elements: &'a [u8], out: &mut Vec<u8>) -> &'a [u8] {
     let mut rest = elements.trim_ascii_start();
     while rest.starts_with(b"{")
         && let ScanResult::Closed(length) = BracketMatcher::default().scan(rest)
     {
         let (element, after) = rest.split_at(length);
+        // An element with its own list of spans is not a span, but a part of another record.
         if is_json(element) && !SPAN_LIST.is_match(element) {
             if !out.ends_with(b"[") {
                 out.push(b',');

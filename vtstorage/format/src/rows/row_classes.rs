@@ -1,5 +1,14 @@
 //! Evaluates a computed column once for all rows that have the same inputs. Most inputs, such as the kind or the
 //! address of a server, have few values in a block.
+//!
+//! Results are cached by the row's *class*: a mixed-radix number with one digit per input column.
+//!
+//! | Column | Digit of a row with a value | Without a value |
+//! |---|---|---|
+//! | Few values, each with a small *code*, such as its dictionary index | The code plus 1 | 0 |
+//! | *Opaque*: no codes, too many, or several values per row | 1 | 0 |
+//!
+//! Rows of one class can differ in an opaque column, so a result is not cached if it has read a value of one.
 
 use super::{LoadedColumn, LoadedColumns, LoadedRows, LoadedValues, RankedRows};
 use common_model::value::AttrValue;
@@ -16,11 +25,10 @@ const MAX_CLASSES: usize = 4_096;
 /// Rows of one class have values in the same columns, and equal values in all of them except the opaque ones.
 pub(super) struct RowClasses<'c> {
     inputs: &'c LoadedColumns,
-    /// For each row to evaluate, a number with one digit per column. Empty if that does not fit into 64 bits
+    /// The class of each row to evaluate. Empty if classes do not fit into 64 bits, which disables the cache.
     classes: Vec<u64>,
-    /// The columns with too many values, such as URLs
     opaque: Vec<&'c Column>,
-    /// Indexes into `values`, by class
+    /// The cached result of each class: an index into `values`, or `None` if the computed column has no value.
     results: HashMap<u64, Option<u32>>,
     pub(super) values: Vec<AttrValue>,
 }
@@ -30,23 +38,21 @@ impl<'c> RowClasses<'c> {
     pub(super) fn new(inputs: &'c LoadedColumns, rows: &RankedRows) -> Self {
         let mut classes = vec![0; rows.rows().count() as usize];
         let mut opaque = Vec::new();
-        // The value of the next column's digit 1. Its digit 0 means that the row has no value.
-        let mut place: u64 = 1;
+        // The product of the radixes of the previous columns.
+        let mut place_value: u64 = 1;
         for (column, loaded) in inputs.iter().filter_map(|(column, loaded)| Some((column, loaded?))) {
-            let mut codes = codes_by_position(loaded, rows);
-            let code_count = code_count(&loaded.values, &codes);
-            let Some(next_place) = place.checked_mul(code_count.unwrap_or(1) + 1) else {
+            let digits = ColumnDigits::new(loaded, rows);
+            let Some(next_place_value) = place_value.checked_mul(digits.radix) else {
                 classes = Vec::new();
                 break;
             };
-            if code_count.is_none() {
+            if digits.is_opaque {
                 opaque.push(column);
-                codes.dedup_by_key(|(position, _)| *position);
             }
-            for (position, code) in codes {
-                classes[position] += code_count.map_or(1, |_| code + 1) * place;
+            for (position, code) in digits.codes {
+                classes[position] += (code + 1) * place_value;
             }
-            place = next_place;
+            place_value = next_place_value;
         }
         Self {
             inputs,
@@ -73,10 +79,46 @@ impl<'c> RowClasses<'c> {
             self.values.push(value);
             self.values.len() as u32 - 1
         });
-        if let Some(class) = class.filter(|_| !watched.has_read_opaque.get() && self.results.len() < MAX_CLASSES) {
+        let holds_for_class = !watched.has_read_opaque.get();
+        if let Some(class) = class
+            && holds_for_class
+            && self.results.len() < MAX_CLASSES
+        {
             self.results.insert(*class, index);
         }
         index
+    }
+}
+
+/// The contribution of one input column to the classes.
+struct ColumnDigits {
+    /// The position and the code of each row that has a value.
+    codes: Vec<(usize, u64)>,
+    /// The number of different digits: one per code, and one for rows without a value.
+    radix: u64,
+    is_opaque: bool,
+}
+
+impl ColumnDigits {
+    fn new(loaded: &LoadedColumn, rows: &RankedRows) -> Self {
+        let mut codes = codes_by_position(loaded, rows);
+        if let Some(count) = code_count(&loaded.values, &codes) {
+            return Self {
+                codes,
+                radix: count + 1,
+                is_opaque: false,
+            };
+        }
+        // Only the presence of a value counts, so all values share one code.
+        codes.dedup_by_key(|(position, _)| *position);
+        for (_, code) in &mut codes {
+            *code = 0;
+        }
+        Self {
+            codes,
+            radix: 2,
+            is_opaque: true,
+        }
     }
 }
 
@@ -120,6 +162,7 @@ fn code_count(values: &LoadedValues, codes: &[(usize, u64)]) -> Option<u64> {
     (has_codes && is_single_valued && max_code < MAX_CODES).then(|| max_code + 1)
 }
 
+/// Returns 0 for a constant column, and for one that has no codes.
 fn code_at(values: &LoadedValues, index: usize) -> u64 {
     match values {
         LoadedValues::Dict { codes, .. } | LoadedValues::Int(codes) | LoadedValues::UInt(codes) => {

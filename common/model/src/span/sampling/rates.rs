@@ -1,4 +1,8 @@
 //! Decides the weight of a span from the rates that it records.
+//!
+//! A rate is expressed as an *adjusted count*: 10 if one span in ten was kept. A span can record several rates, and
+//! two of them matter. The [`AppliedRate`] gives the weight. The largest [`UnappliedRate`] can only leave a *sign*,
+//! which becomes a warning that the weight may be too low.
 
 use super::signs::SamplingSigns;
 use super::source::RateSource;
@@ -15,9 +19,8 @@ const MAX_UNCHECKED_WEIGHT: f64 = 100.0;
 /// Two counts within this ratio are the same rate, recorded with different precision.
 const SAME_RATE_RATIO: f64 = 1.01;
 
-/// An invalid rate is treated like a watched source with this count. It is barely a rate, so that it leaves no sign if
-/// another source shows that the span was sampled.
-const INVALID_RATE_COUNT: f64 = 1.02;
+/// The least sampling that counts as different from none: just above [`SAME_RATE_RATIO`].
+const MIN_NOTICEABLE_COUNT: f64 = 1.02;
 
 /// An adjusted count within this relative distance of an integer is that integer. Samplers round thresholds to four
 /// significant hexadecimal digits, so that one in ten arrives as 9.9994.
@@ -48,33 +51,80 @@ impl SamplingWeight {
     }
 }
 
-/// The rates in some inputs of one span.
+/// A rate from a source that is configured to give spans a weight.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub struct RecordedRates {
-    /// The adjusted count of the applied source that has the lowest rank.
+struct AppliedRate {
     count: f64,
+    /// The precedence of the source. The lowest rank wins.
     rank: u32,
     /// The sign of a span that this source gives a weight.
-    applied_sign: SamplingSigns,
+    sign: SamplingSigns,
     consistency: Consistency,
-    /// True if this source is the attribute that both Honeycomb and SolarWinds use.
+    /// True if the source is the attribute that both Honeycomb and SolarWinds use.
     is_sample_rate: bool,
-    has_solarwinds_marker: bool,
-    /// The largest adjusted count of a watched source.
-    watched_count: f64,
-    watched_sign: SamplingSigns,
 }
 
-impl Default for RecordedRates {
+impl Default for AppliedRate {
+    /// No sampling, at a rank that every source beats.
     fn default() -> Self {
-        Self::watched(1.0, SamplingSigns::NONE)
+        Self {
+            count: 1.0,
+            rank: u32::MAX,
+            sign: SamplingSigns::NONE,
+            consistency: Consistency::Known(true),
+            is_sample_rate: false,
+        }
     }
 }
 
+/// Evidence of sampling that does not change the weight.
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
+enum UnappliedRate {
+    #[default]
+    Absent,
+    /// A source that would be applied has a value that is not a valid rate.
+    Invalid,
+    /// A rate from a source that is only watched for warnings.
+    Watched { count: f64, sign: SamplingSigns },
+}
+
+impl UnappliedRate {
+    /// Returns the adjusted count that the evidence suggests, for comparison with other rates.
+    fn suggested_count(self) -> f64 {
+        match self {
+            Self::Absent => 1.0,
+            // The span was probably sampled, at an unknown rate. Assuming the least means that the sign appears only if
+            // no other source shows sampling.
+            Self::Invalid => MIN_NOTICEABLE_COUNT,
+            Self::Watched { count, .. } => count,
+        }
+    }
+
+    fn sign(self) -> SamplingSigns {
+        match self {
+            Self::Absent => SamplingSigns::NONE,
+            Self::Invalid => SamplingSigns::INVALID_RATE,
+            Self::Watched { sign, .. } => sign,
+        }
+    }
+}
+
+/// The rates in some inputs of one span.
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
+pub struct RecordedRates {
+    applied: AppliedRate,
+    unapplied: UnappliedRate,
+    has_solarwinds_marker: bool,
+}
+
 impl RecordedRates {
+    /// Reads the value of an applied source. Returns `None` if it says nothing about sampling.
     pub(super) fn applied(source: &RateSource, rank: u32, value: &AttrValue) -> Option<Self> {
         let Some(count) = source.adjusted_count(value) else {
-            let invalid = Self::watched(INVALID_RATE_COUNT, SamplingSigns::INVALID_RATE);
+            let invalid = Self {
+                unapplied: UnappliedRate::Invalid,
+                ..Self::default()
+            };
             return source.is_invalid_rate(value).then_some(invalid);
         };
         let consistency = if *source == RateSource::Threshold && count.round() > MAX_UNCHECKED_WEIGHT {
@@ -82,12 +132,15 @@ impl RecordedRates {
         } else {
             Consistency::Known(true)
         };
-        Some(Self {
+        let applied = AppliedRate {
             count,
             rank,
-            applied_sign: SamplingSigns::weighted_by(source),
+            sign: SamplingSigns::weighted_by(source),
             consistency,
             is_sample_rate: source.is_sample_rate(),
+        };
+        Some(Self {
+            applied,
             ..Self::default()
         })
     }
@@ -101,71 +154,61 @@ impl RecordedRates {
 
     pub(super) fn watched(count: f64, sign: SamplingSigns) -> Self {
         Self {
-            count: 1.0,
-            rank: u32::MAX,
-            applied_sign: SamplingSigns::NONE,
-            consistency: Consistency::Known(true),
-            is_sample_rate: false,
-            has_solarwinds_marker: false,
-            watched_count: count,
-            watched_sign: sign,
+            unapplied: UnappliedRate::Watched { count, sign },
+            ..Self::default()
         }
     }
 
-    /// Adds the rates of a later input.
+    /// Adds the rates of a later input. In a tie, the earlier input wins.
     #[must_use]
-    pub fn merge(self, other: Self) -> Self {
-        let applied = if other.rank < self.rank { other } else { self };
-        let watched = if other.watched_count > self.watched_count {
-            other
-        } else {
-            self
-        };
-        Self {
-            watched_count: watched.watched_count,
-            watched_sign: watched.watched_sign,
-            has_solarwinds_marker: self.has_solarwinds_marker || other.has_solarwinds_marker,
-            ..applied
+    pub fn merge(mut self, other: Self) -> Self {
+        if other.applied.rank < self.applied.rank {
+            self.applied = other.applied;
         }
+        if other.unapplied.suggested_count() > self.unapplied.suggested_count() {
+            self.unapplied = other.unapplied;
+        }
+        self.has_solarwinds_marker |= other.has_solarwinds_marker;
+        self
     }
 
     /// False if the weight is [`SamplingWeight::ONE`].
     pub fn shows_sampling(&self) -> bool {
-        self.count > 1.0 || self.watched_count > 1.0
+        self.applied.count > 1.0 || self.unapplied.suggested_count() > 1.0
     }
 
     /// False if the weight is the same for every trace id.
     pub fn needs_trace_id(&self) -> bool {
-        matches!(self.consistency, Consistency::DependsOnId(_)) || exact_weight(self.count).is_none()
+        matches!(self.applied.consistency, Consistency::DependsOnId(_)) || exact_weight(self.applied.count).is_none()
     }
 
     /// Returns the weight before rounding, and the signs.
     pub fn adjusted_count(&self, max_weight: u32, trace: &TraceId) -> (f64, SamplingSigns) {
         let mut signs = SamplingSigns::NONE;
-        if self.watched_count > self.count * SAME_RATE_RATIO {
-            signs |= self.watched_sign;
+        if self.unapplied.suggested_count() > self.applied.count * SAME_RATE_RATIO {
+            signs |= self.unapplied.sign();
         }
-        if self.is_sample_rate && self.has_solarwinds_marker && self.count > 1.0 {
+        if self.applied.is_sample_rate && self.has_solarwinds_marker && self.applied.count > 1.0 {
             return (1.0, signs | SamplingSigns::SOLARWINDS_RATE);
         }
-        if !self.consistency.holds_for(trace) {
+        if !self.applied.consistency.holds_for(trace) {
             return (1.0, signs | SamplingSigns::INCONSISTENT_THRESHOLD);
         }
         let max_count = f64::from(max_weight);
-        if self.count > max_count * (1.0 + INTEGER_TOLERANCE) {
+        if self.applied.count > max_count * (1.0 + INTEGER_TOLERANCE) {
             // Such a rate is more often forged, or no sampling rate, than real, so capping it would still distort the
             // result. With the highest limit, the operator trusts all rates.
             let count = if max_weight == MAX_WEIGHT { max_count } else { 1.0 };
             return (count, signs | SamplingSigns::ABOVE_MAX_WEIGHT);
         }
-        (self.count.min(max_count), signs)
+        (self.applied.count.min(max_count), signs)
     }
 
     pub fn weight(&self, max_weight: u32, trace: &TraceId) -> SamplingWeight {
         let (count, mut signs) = self.adjusted_count(max_weight, trace);
         let weight = rounded_weight(count, trace);
         if weight > 1 {
-            signs |= self.applied_sign;
+            signs |= self.applied.sign;
         }
         SamplingWeight { weight, signs }
     }
