@@ -119,8 +119,7 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
         let mut edges = match query_edges(engine, query, ServiceGraphQuery::details()) {
             // Storage nodes of an earlier release do not support all details, and addresses may be too many.
             Err(ExecError::Source(
-                QueryError::Unsupported(_) | QueryError::OverBucketLimit(_) | QueryError::OverBudget { .. },
-            )) => {
+                QueryError::Unsupported(_) | QueryError::OverBucketLimit(_)) | ExecError::OverBudget { .. }) => {
                 let message = "the graph lacks the details of calls: they exceed --search.maxMemoryPerQuery, or a storage \
                     node does not support them";
                 engine.limits().caveats().add(CaveatReason::LimitReached, message);
@@ -195,21 +194,34 @@ mod tests {
     use common_plan::wire::WireSchema;
     use vtselect_runner::query::QueryRunner;
 
-    /// Rejects plans that a storage node of release 0.2.0 does not support.
-    struct Schema2Store(MemoryStore);
+    /// Rejects plans that a storage node of release 0.2.0 does not support, with the given error.
+    struct Schema2Store(MemoryStore, fn() -> QueryError);
 
     #[async_trait]
     impl SpanSource for Schema2Store {
         async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
             match WireSchema::for_plan(&plan, &[1, 2]) {
                 Some(_) => self.0.query(plan, context).await,
-                None => Err(QueryError::Unsupported("it does not know such queries".to_owned())),
+                None => Err(self.1()),
             }
         }
     }
 
     #[tokio::test]
     async fn falls_back_to_the_summary_graph_on_older_storage_nodes() {
+        assert_summary_after(|| QueryError::Unsupported("it does not know such queries".to_owned())).await;
+    }
+
+    #[tokio::test]
+    async fn falls_back_to_the_summary_graph_if_details_exceed_the_memory_limit() {
+        assert_summary_after(|| QueryError::OverBudget {
+            limit_bytes: 1,
+            what: "groups".into(),
+        })
+        .await;
+    }
+
+    async fn assert_summary_after(error: fn() -> QueryError) {
         let request = Span {
             trace_id: TraceId([1; 16]),
             span_id: SpanId([1; 8]),
@@ -230,7 +242,7 @@ mod tests {
         let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
         let runner = QueryRunner::new(
             SelectConfig::default().runner_options(),
-            Arc::new(Schema2Store(store)),
+            Arc::new(Schema2Store(store, error)),
             pool,
         );
         let api = Arc::new(LogsqlApi::new(Arc::new(runner)));
