@@ -258,7 +258,7 @@ fn sum_steps(steps: &[Proportion]) -> Proportion {
 }
 
 /// Returns Pearson's dispersion statistic, but at least 1.
-fn pearson_dispersion(mut steps: Vec<Proportion>) -> f64 {
+pub(super) fn pearson_dispersion(mut steps: Vec<Proportion>) -> f64 {
     steps.retain(|step| step.total > 0.0);
     if steps.len() > 10 * MAX_BURST_STEPS {
         let kept = steps.len() - MAX_BURST_STEPS;

@@ -1,5 +1,5 @@
-//! Applies the rule of `severity` to all windows and criteria of one operation, and rules out sampling noise and
-//! scheduled jobs.
+//! Applies the rule of `severity` to all windows and criteria of one operation, and rules out sampling noise, usual
+//! bursts and scheduled jobs.
 
 use super::baseline::Baseline;
 use super::outcomes::{OutcomeTable, bucket_start};
@@ -44,7 +44,13 @@ impl RecentOutcomes<'_> {
         baseline: &Baseline,
         confirmed: Option<Severity>,
     ) -> Result<Option<Assessment>, QueryError> {
-        let worst = self.harmed_windows(baseline, 1.0).first().copied();
+        // Usual bursts can only prevent a new warning. They neither delay a page nor end an incident.
+        let is_reportable = |window: &Assessment| {
+            confirmed.is_some()
+                || window.severity > Severity::Warning
+                || window.criterion.exceeds_usual_bursts(window.requests)
+        };
+        let worst = self.harmed_windows(baseline, 1.0).into_iter().find(is_reportable);
         let Some(worst) = worst.filter(|worst| Some(worst.severity) > confirmed) else {
             return Ok(worst);
         };
@@ -53,7 +59,8 @@ impl RecentOutcomes<'_> {
             evaluation
                 .reader
                 .mean_weights(range, &self.operation.filter(), &self.harmed_filter(&worst))?;
-        for window in self.harmed_windows(baseline, harmed.max(others)) {
+        let windows = self.harmed_windows(baseline, harmed.max(others));
+        for window in windows.into_iter().filter(is_reportable) {
             if Some(window.severity) <= confirmed || !self.is_usual(evaluation, &window)? {
                 return Ok(Some(window));
             }

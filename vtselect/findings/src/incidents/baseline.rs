@@ -4,7 +4,7 @@
 use super::outcomes::{OutcomeTable, Outcomes};
 use super::severity::{HarmCriterion, LONGEST_WINDOW, STRONG_EVIDENCE};
 use super::{Evaluation, HOUR, INCIDENT_HISTORY, MINUTE, round_down, steps_before, steps_between};
-use crate::change_point::MIN_BASELINE_SPANS;
+use crate::change_point::{MIN_BASELINE_SPANS, pearson_dispersion};
 use crate::{AnomalySymptom, Proportion, SpanOperation};
 use common_model::time::UnixNanos;
 use common_plan::contract::QueryError;
@@ -38,6 +38,7 @@ impl Baseline {
         let history = read_history(evaluation, symptom, operation)?;
         let first_start = history.first().map_or(evaluation.end, |(start, _)| *start);
         let mut usual = Outcomes::default();
+        let mut usual_steps = Vec::new();
         let mut criteria = Vec::<HarmCriterion>::new();
         for (start, outcomes) in &history {
             if *start >= first_start.saturating_add(MIN_HISTORY) {
@@ -50,7 +51,15 @@ impl Baseline {
             };
             if evaluation.time_since(*start) > UNSETTLED_TIME && !criteria.iter().any(is_harmful) {
                 usual.add(outcomes);
+                usual_steps.push((*start, outcomes));
             }
+        }
+        // The mild beginning of an incident must not count as a usual burst.
+        usual_steps.retain(|(start, _)| evaluation.time_since(*start) > LONGEST_WINDOW + MIN_HISTORY);
+        for criterion in &mut criteria {
+            let threshold = criterion.threshold;
+            let steps = usual_steps.iter().map(|(_, outcomes)| outcomes.harmed(threshold));
+            criterion.dispersion = pearson_dispersion(steps.collect());
         }
         let with_onset = |criterion| (criterion, find_onset(evaluation, &criterion, &history));
         // A short history soon changes.

@@ -49,6 +49,8 @@ pub(super) struct HarmCriterion {
     /// The fraction of a failure that a harmed request counts as
     pub(super) weight: f64,
     pub(super) usual: Proportion,
+    /// The variance of the usual share relative to that of independent requests. It is about the size of a usual burst
+    pub(super) dispersion: f64,
     critical_share: f64,
 }
 
@@ -72,6 +74,7 @@ impl HarmCriterion {
             threshold,
             weight,
             usual: usual.harmed(threshold),
+            dispersion: 1.0,
             critical_share,
         };
         if symptom == AnomalySymptom::Failing {
@@ -103,6 +106,13 @@ impl HarmCriterion {
         self.relative_harm(requests) >= WARNING_FRACTION
             && requests.odds() >= MIN_ODDS_RATIO * self.usual.odds()
             && requests.evidence_above(self.usual) >= min_evidence
+    }
+
+    /// True if the harm is also significant when each usual burst counts as one observation.
+    pub(super) fn exceeds_usual_bursts(&self, requests: Proportion) -> bool {
+        // A larger burst could be an incident itself. In busy operations, slow drift causes such a dispersion too.
+        let burst_size = self.dispersion.min(MIN_HARMED_REQUESTS);
+        self.is_harmful(requests, STRONG_EVIDENCE * burst_size)
     }
 
     /// Returns the severity of a window of `minutes` with these steps.

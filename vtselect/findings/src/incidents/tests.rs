@@ -136,6 +136,14 @@ impl Shop {
         Self::default().with(-15..0, 1, Event::None)
     }
 
+    /// In the hour before minute 0, an eighth of the requests had the event, in bursts of five minutes.
+    fn bursty(event: Event) -> Self {
+        (-60..0).step_by(10).fold(Self::default(), |shop, start| {
+            shop.with(start..start + 5, 4, event)
+                .with(start + 5..start + 10, 1, Event::None)
+        })
+    }
+
     fn with(mut self, minutes: Range<i32>, nth: i32, event: Event) -> Self {
         self.spans.extend(traffic_in("production", minutes, nth, event));
         self
@@ -207,6 +215,23 @@ fn severity_follows_the_harm_to_callers() {
 fn a_burst_is_no_incident() {
     let mut shop = Shop::new().with(0..1, 1, Event::Fails).with(1..5, 1, Event::None);
     (1..5).for_each(|minute| shop.assert_alerts(minute, &[]));
+}
+
+#[test]
+fn a_warning_needs_more_evidence_where_bursts_are_usual() {
+    let delay = Event::Takes(200);
+    let mut steady = Shop::default().with(-60..0, 8, delay).with(0..8, 2, delay);
+    steady.assert_alerts(8, &[("orders", Warning)]);
+
+    let mut bursty = Shop::bursty(delay).with(0..32, 2, delay);
+    bursty.assert_alerts(8, &[]);
+    bursty.assert_alerts(32, &[("orders", Warning)]);
+}
+
+#[test]
+fn usual_bursts_do_not_delay_a_page() {
+    let mut shop = Shop::bursty(Event::Fails).with(0..2, 1, Event::Fails);
+    shop.assert_alerts(2, &[("orders", Outage)]);
 }
 
 #[test]
