@@ -14,6 +14,7 @@ mod tests;
 
 pub use decision::{MeasureComparison, RequestMeasure, Verdict};
 
+use crate::environment::count_by_environment;
 use crate::operation::kind_filter;
 use crate::reader::{AnalysisReader, string_filter};
 use crate::time_steps::{NANOS_PER_MINUTE, preceding_range};
@@ -25,6 +26,7 @@ use coverage::OperationCoverage;
 use decision::{RequestSample, decide, request_count};
 use selection::{SeenValue, list_names, read_values, select_baseline, select_new, select_period};
 use spans::VersionSpans;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The baseline may have stopped before the range, so at least this long a period before it is searched too.
@@ -193,6 +195,12 @@ fn compare(
         let calls = [new.count_calls()?, baseline.count_calls()?];
         reasons.extend(reasons::describe_calls(&calls, names, counts));
     }
+    let mut environments = BTreeSet::new();
+    for version in [&new, &baseline] {
+        let reader = version.reader.restricted(version.filter.clone().and(requests.clone()));
+        environments.extend(count_by_environment(&reader, version.period)?.into_keys());
+    }
+    reasons.extend(reasons::describe_environments(&environments));
     let periods = [new.period, baseline.period];
     let versions = [0, 1].map(|side: usize| ComparedVersion {
         name: names[side].to_owned(),

@@ -2,13 +2,34 @@
 
 use super::coverage::{CoverageGap, MIN_SUCCESSES, OperationCoverage};
 use super::decision::{Decision, MIN_BASELINE_REQUESTS, MeasureComparison, RequestMeasure, Verdict};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 const MAX_DESCRIBED_COMPARISONS: usize = 5;
 const MAX_NAMED_OPERATIONS: usize = 5;
+const MAX_NAMED_ENVIRONMENTS: usize = 5;
 /// A call is named if it is made this much more often per request, and at least twice as often.
 const MIN_ADDED_CALLS: f64 = 0.5;
+
+/// Warns if the compared requests come from several environments, whose differences can hide or imitate a regression.
+pub(super) fn describe_environments(environments: &BTreeSet<Arc<str>>) -> Option<String> {
+    let count = environments.len();
+    if count < 2 {
+        return None;
+    }
+    let named = environments.iter().take(MAX_NAMED_ENVIRONMENTS);
+    let mut names: Vec<&str> = named
+        .map(|name| if name.is_empty() { "(none)" } else { &**name })
+        .collect();
+    if count > names.len() {
+        names.push("...");
+    }
+    let names = names.join(", ");
+    Some(format!(
+        "The comparison mixes {count} environments: {names}. Add a filter that selects one."
+    ))
+}
 
 /// Describes the decision. The arrays hold the values of the new version and of the baseline.
 pub(super) fn describe_decision(decision: &Decision, names: [&str; 2], requests: [f64; 2]) -> Vec<String> {

@@ -4,8 +4,15 @@ use super::coverage::{CoverageGap, OperationCoverage};
 use super::decision::{RequestCell, RequestSample, Verdict, decide};
 use super::selection::select_period;
 use super::spans::TIME_STEPS;
+use super::{VersionQuery, compare_versions};
+use crate::environment::environment_filter;
 use crate::testing::simulation::SimulationRng;
+use crate::tests::with_reader;
+use common_model::span::{Resource, Span, SpanKind};
 use common_model::time::{TimeRange, UnixNanos};
+use common_model::value::Attribute;
+use common_plan::query::SpanFilter;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The behavior that both versions of an operation share.
@@ -213,4 +220,42 @@ fn the_warmup_is_skipped_unless_the_version_stopped_in_it() {
     assert_eq!(period(seconds(10, 100), seconds(0, 300)), Some(seconds(10, 100)));
     assert_eq!(period(seconds(10, 300), seconds(0, 300)), Some(seconds(110, 300)));
     assert_eq!(period(seconds(10, 300), seconds(200, 300)), Some(seconds(200, 300)));
+}
+
+#[test]
+fn mixed_environments_are_named() {
+    let at = |minute: u64| UnixNanos::from_secs(1_800_000_000 + 60 * minute);
+    let requests = [(1, "1", "production"), (10, "2", "staging"), (20, "2", "production")];
+    let spans = requests.map(|(minute, version, environment)| Span {
+        name: "GET /".into(),
+        kind: SpanKind::SERVER,
+        start: at(minute),
+        end: at(minute + 1),
+        resource: Arc::new(Resource {
+            attributes: vec![
+                Attribute::new("service.name", "shop"),
+                Attribute::new("service.version", version),
+                Attribute::new("deployment.environment.name", environment),
+            ],
+            ..Resource::default()
+        }),
+        ..Span::default()
+    });
+    let query = VersionQuery {
+        service: "shop".to_owned(),
+        attribute: "service.version".to_owned(),
+        version: None,
+        baseline: None,
+        warmup: Duration::ZERO,
+        max_wait: Duration::ZERO,
+    };
+    let range = TimeRange::new(at(0), at(30));
+    let reasons = |filter: SpanFilter| {
+        let report = with_reader(&spans, |reader| {
+            compare_versions(&reader.restricted(filter), range, &query)
+        });
+        report.reasons.join(" ")
+    };
+    assert!(reasons(SpanFilter::All).contains("mixes 2 environments: production, staging."));
+    assert!(!reasons(environment_filter("production")).contains("mixes"));
 }
