@@ -129,6 +129,7 @@ fn a_finding_of_a_selected_tenant_reaches_every_alertmanager() {
     assert!(server.metric("vt_notifier_request_errors_total").unwrap() >= 1.0);
 
     server.wait_for_log("cannot send alerts to Alertmanager");
+    assert_eq!(server.metric("vt_notifier_failing_urls"), Some(1.0));
     assert!(!server.log().contains("hunter2"));
     let flags = server.get("/flags").1;
     assert!(flags.contains("notifier.url") && !flags.contains("hunter2"), "{flags}");

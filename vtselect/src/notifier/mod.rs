@@ -193,6 +193,10 @@ fn describe_metrics() {
         "vt_notifier_request_errors_total",
         "requests to Alertmanager that failed or were rejected"
     );
+    describe_gauge!(
+        "vt_notifier_failing_urls",
+        "Alertmanager URLs whose latest request failed"
+    );
     describe_gauge!("vt_notifier_alerts", "alerts that this node sends to Alertmanager");
     counter!("vt_notifier_evaluations_total").increment(0);
     counter!("vt_notifier_evaluation_errors_total").increment(0);
@@ -200,4 +204,5 @@ fn describe_metrics() {
     counter!("vt_notifier_requests_total").increment(0);
     counter!("vt_notifier_request_errors_total").increment(0);
     gauge!("vt_notifier_alerts").set(0.0);
+    gauge!("vt_notifier_failing_urls").set(0.0);
 }

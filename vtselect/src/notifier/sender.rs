@@ -5,7 +5,7 @@ use super::delivery::AlertDelivery;
 use super::headers::NotifierHeaders;
 use crate::http_client::{HttpEndpoint, PostOutcome};
 use common_model::time::UnixNanos;
-use metrics::counter;
+use metrics::{counter, gauge};
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +23,7 @@ pub(super) async fn send_alerts(
 ) {
     let endpoint = Arc::new(HttpEndpoint::new(url, "--notifier.url", REQUEST_TIMEOUT));
     tracing::info!(url = endpoint.redacted_url(), "notifications about anomalies enabled");
+    let mut was_failing = false;
     while updates.changed().await.is_ok() {
         let firing = updates.borrow_and_update().to_vec();
         let body = Value::Array(delivery.prepare_request(&firing, UnixNanos::now())).to_string();
@@ -35,6 +36,12 @@ pub(super) async fn send_alerts(
             Err(error) => Some(error.to_string()),
         };
         counter!("vt_notifier_requests_total").increment(1);
+        match (was_failing, error.is_some()) {
+            (false, true) => gauge!("vt_notifier_failing_urls").increment(1.0),
+            (true, false) => gauge!("vt_notifier_failing_urls").decrement(1.0),
+            _ => {}
+        }
+        was_failing = error.is_some();
         if let Some(error) = error {
             counter!("vt_notifier_request_errors_total").increment(1);
             tracing::warn!(%error, url = endpoint.redacted_url(), "cannot send alerts to Alertmanager; retrying");

@@ -72,6 +72,12 @@ impl<'a> MetricSample<'a> {
     }
 }
 
+/// Returns the sum of a metric's series, from the text that `/metrics` serves.
+pub(super) fn metric_sum(metrics: &str, name: &str) -> u64 {
+    let samples = MetricSample::parse_all(metrics).filter(|sample| sample.name == name);
+    samples.map(|sample| sample.value).sum()
+}
+
 /// Returns the rejected insert requests of one tenant, from the text that `/metrics` serves.
 pub(super) fn tenant_rejections(metrics: &str, tenant: TenantId) -> Vec<RejectedRequestCount> {
     let tenant = tenant.to_string();

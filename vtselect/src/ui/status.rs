@@ -1,7 +1,7 @@
 //! The `status` endpoint: storage health for operators. It is read-only; admin operations go through `vtctl`.
 
 use super::UiApi;
-use super::counters::StatusCounters;
+use super::counters::{StatusCounters, metric_sum};
 use super::ingestion_rate::StoreSizeSample;
 use super::quota::full_quota_warnings;
 use super::request::UiRequest;
@@ -105,11 +105,12 @@ pub(super) async fn status(
     let full_quotas = full_quota_warnings(&api.process.tenant_overrides(), |tenant| {
         sees_all_tenants || tenant == request.tenant
     });
+    let metrics = api.process.render_metrics();
     Json(UiStatusResponse {
         version: env!("CARGO_PKG_VERSION"),
         commit: common_base::version::commit(),
         spans_per_second,
-        counters: StatusCounters::parse(&api.process.render_metrics()),
+        counters: StatusCounters::parse(&metrics),
         retention_days: api.process.retention(None).map(to_days),
         times,
         bin: TrashSummary::from_nodes(&stores.nodes),
@@ -123,6 +124,7 @@ pub(super) async fn status(
                 runbook: "VtTenantOverQuota",
             }))
             .chain(bucket_warnings(&reports, is_admin))
+            .chain(notifier_warning(&metrics))
             .chain(users_file_warnings(&api))
             .collect(),
         nodes: stores.nodes,
@@ -179,6 +181,20 @@ fn replication_warning(replication: &ReplicationStatus) -> Option<StatusWarning>
         _ => format!("spans in {slot_count} slots {problem}"),
     };
     Some(StatusWarning { text, runbook })
+}
+
+/// Also warns while no alert is firing, so that a wrong URL shows before an incident.
+fn notifier_warning(metrics: &str) -> Option<StatusWarning> {
+    let receivers = match metric_sum(metrics, "vt_notifier_failing_urls") {
+        0 => return None,
+        1 => "1 Alertmanager".to_owned(),
+        count => format!("{count} Alertmanagers"),
+    };
+    let firing = metric_sum(metrics, "vt_notifier_alerts");
+    Some(StatusWarning {
+        text: format!("alerts cannot be delivered to {receivers} ({firing} firing); this node's log has the cause"),
+        runbook: "VtNotifierFailing",
+    })
 }
 
 /// These warnings explain the fix themselves, and have no runbook.
@@ -307,6 +323,14 @@ mod tests {
         assert_eq!(found.len(), 6);
         assert!(found.iter().all(|warning| warning.text.starts_with("a:1: ")));
         assert_runbooks(&found);
+    }
+
+    #[test]
+    fn undelivered_alerts_are_reported_until_a_request_succeeds() {
+        let warning = notifier_warning("vt_notifier_alerts 3\nvt_notifier_failing_urls 1").unwrap();
+        assert!(warning.text.contains("1 Alertmanager (3 firing)"));
+        assert_runbooks(&[warning]);
+        assert!(notifier_warning("vt_notifier_alerts 3\nvt_notifier_failing_urls 0").is_none());
     }
 
     #[test]
