@@ -16,8 +16,11 @@ TAG =
 # Defined here, so that an unrelated environment variable cannot restrict `test-long`.
 PART =
 
+# Variable of `performance`: see docs/reference/performance.md.
+BENCHMARKS =
+
 .PHONY: help demo demo-cluster test lint test-ui test-integrations test-long check fix screenshots build package release print-bin-dir \
-	test-long-parts bench setup setup-test
+	test-long-parts bench performance test-memory setup setup-test
 
 help: ## list the commands
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 20
@@ -86,7 +89,13 @@ release: ## build the packages, image, charts and checksums of this commit into 
 print-bin-dir: ## print the output directory of `build`
 	@echo "$(CARGO_TARGET_DIR)/release"
 
-bench: setup ## run the benchmarks on a release build
+performance: build ## measure and rewrite the tables of docs/reference/performance.md; BENCHMARKS=names selects some
+	$(in_env) scripts/bench.py "$(CARGO_TARGET_DIR)/release" $(BENCHMARKS) --write docs/reference/performance.md
+
+test-memory: build ## check that each process of the release build stays within 512 MiB
+	$(in_env) scripts/bench.py "$(CARGO_TARGET_DIR)/release" memory soak
+
+bench: setup ## run the microbenchmarks on a release build
 	$(in_env) cargo bench --workspace --bench '*'
 
 setup:

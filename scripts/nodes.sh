@@ -52,20 +52,6 @@ run() {
   pids[$name]=$!
 }
 
-# cpu_seconds ROLE…: prints the CPU time of the running nodes whose names start with one of the roles.
-cpu_seconds() {
-  local role name stat ticks=0
-  for role in "$@"; do
-    for name in "${!pids[@]}"; do
-      [[ $name == "$role"* ]] || continue
-      stat=$(<"/proc/${pids[$name]}/stat")
-      read -ra stat <<<"${stat##*) }"
-      ticks=$((ticks + stat[11] + stat[12]))
-    done
-  done
-  awk -v ticks="$ticks" -v hertz="$(getconf CLK_TCK)" 'BEGIN { print ticks / hertz }'
-}
-
 # kill_node NAME: simulates a crash.
 kill_node() {
   kill -KILL "${pids[$1]}"

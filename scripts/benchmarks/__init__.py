@@ -1,1 +1,1 @@
-"""The parts of bench-memory.py, bench-nodes.py and bench-ranges.py."""
+"""The parts of bench.py."""

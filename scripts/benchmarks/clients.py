@@ -16,11 +16,21 @@ TIMEOUT_SECONDS = 120
 RETRY_SECONDS = 0.5
 
 
+class BenchmarkError(Exception):
+    """A benchmark cannot continue."""
+
+
 @dataclass
 class Response:
     status: int
     body: bytes
     seconds: float
+    is_partial: bool = False
+
+    def require_success(self, path: str) -> "Response":
+        if self.status != 200:
+            raise BenchmarkError(f"{path}: status {self.status}: {self.body[:300]!r}")
+        return self
 
 
 def connect(address: str) -> contextlib.AbstractContextManager[http.client.HTTPConnection]:
@@ -44,7 +54,7 @@ def request_on(connection: http.client.HTTPConnection, path: str, body: bytes | 
         with contextlib.suppress(BrokenPipeError, ConnectionResetError):
             connection.request("GET" if body is None else "POST", path, body, headers)
         response = connection.getresponse()
-        return Response(response.status, response.read(), time.monotonic() - started)
+        return Response(response.status, response.read(), time.monotonic() - started, "X-Partial-Response" in response.headers)
     except (OSError, http.client.HTTPException) as error:
         return Response(NO_RESPONSE, repr(error).encode(), time.monotonic() - started)
 
@@ -57,14 +67,14 @@ class Tally:
         self.tolerated = tolerated
         self.statuses: collections.Counter[int] = collections.Counter()
         self.first_errors: dict[int, str] = {}
-        self.slowest = 0.0
+        self.seconds: list[float] = []
         self.lock = threading.Lock()
 
     def add(self, response: Response, label: str = "") -> bool:
         """Counts a response, and returns whether it is a success."""
         with self.lock:
             self.statuses[response.status] += 1
-            self.slowest = max(self.slowest, response.seconds)
+            self.seconds.append(response.seconds)
             if response.status != 200:
                 message = response.body[:300].decode(errors="replace").strip()
                 self.first_errors.setdefault(response.status, f"{label}: {message}" if label else message)
@@ -76,7 +86,7 @@ class Tally:
     def __str__(self) -> str:
         counts = ", ".join(f"{count} x {status or 'no response'}" for status, count in sorted(self.statuses.items()))
         errors = "".join(f"\n         {status}: {message!r}" for status, message in sorted(self.first_errors.items()))
-        return f"{self.name}: {counts or 'none'}; slowest {self.slowest:.1f} s{errors}"
+        return f"{self.name}: {counts or 'none'}; slowest {max(self.seconds, default=0):.1f} s{errors}"
 
 
 def run_concurrently(clients: int, count: int, action: Callable[[int], object]) -> None:

@@ -4,7 +4,8 @@ import re
 import subprocess
 from dataclasses import dataclass
 
-from .servers import BenchmarkError, Deployment
+from .clients import BenchmarkError
+from .servers import Deployment
 
 
 @dataclass

@@ -5,7 +5,7 @@ import re
 import struct
 import time
 
-from .servers import BenchmarkError, Deployment
+from .servers import Deployment
 
 SPANS_PER_LLM_REQUEST = 80
 # The first bytes of a trace id: field 1 of a span or a link, which the span id in field 2 follows.
@@ -31,9 +31,7 @@ def generated_request(deployment: Deployment, spans: int) -> RequestTemplate:
 def generated_requests(deployment: Deployment, *vtgen_flags: str) -> list[bytes]:
     """Returns the requests that `vtgen` would send."""
     path = deployment.folder / "corpus"
-    result = deployment.run_tool("vtgen", f"--corpus={path}", *vtgen_flags)
-    if result.returncode != 0:
-        raise BenchmarkError(result.stderr)
+    deployment.run_tool("vtgen", f"--corpus={path}", *vtgen_flags)
     requests = []
     with path.open("rb") as corpus:
         while length := corpus.read(4):

@@ -10,6 +10,7 @@ RED_DASHBOARD = Path(__file__).resolve().parents[2] / "deploy/grafana/dashboards
 SERVICE = '"resource_attr:service.name"'
 ROOTS = "!parent_span_id:*"
 REQUESTS = "kind:in(2,5)"
+COUNT = "/select/logsql/query?" + urllib.parse.urlencode({"query": "* | stats count() spans"})
 
 
 @dataclass
@@ -22,6 +23,15 @@ class TimeRange:
 
     def path(self, endpoint: str, **parameters: object) -> str:
         return f"/select/{endpoint}?" + urllib.parse.urlencode({"start": self.end - self.seconds, "end": self.end, **parameters})
+
+    def logsql(self, query: str) -> str:
+        return self.path("logsql/query", query=query)
+
+    def jaeger(self, service: str, limit: int = 20, **parameters: object) -> str:
+        start = self.end - self.seconds
+        return self.path(
+            "jaeger/api/traces", start=start * 10**6, end=self.end * 10**6, service=service, limit=limit, **parameters
+        )
 
     def chart(self, promql: str) -> str:
         return self.path("prometheus/api/v1/query_range", query=promql, step=self.step)
@@ -55,6 +65,17 @@ def heavy_queries() -> dict[str, str]:
         "compare": path("tempo/api/metrics/query_range", q="{} | compare({status=error})", step="1m"),
         "Jaeger search": "/select/jaeger/api/traces?service=gateway&limit=1000",
     }
+
+
+def recent_queries() -> list[str]:
+    """Typical queries whose cost does not depend on the amount of stored data."""
+    p95 = f"_time:30s | stats by ({SERVICE}) quantile(0.95, duration) p95"
+    return [
+        "/select/jaeger/api/traces?service=checkout&limit=20",
+        "/select/jaeger/api/traces?service=gateway&minDuration=200ms&limit=20",
+        "/select/logsql/stats_query?" + urllib.parse.urlencode({"query": p95}),
+        "/select/logsql/hits?query=_time:30s&step=1s",
+    ]
 
 
 def trace_queries(service: str, trace_id: str) -> dict[str, str]:
@@ -132,6 +153,16 @@ def p95_by_service(time_range: TimeRange) -> str:
 
 def service_graph(time_range: TimeRange) -> str:
     return time_range.instant(f"sum by (client, server) (rate(traces_service_graph_request_total[{time_range.seconds}s]))")
+
+
+def grafana_graph(time_range: TimeRange) -> list[str]:
+    """The eight queries of Grafana's service graph."""
+    paths = []
+    for name in ("server_seconds_sum", "total", "failed_total", "server_seconds_bucket"):
+        metric = f"traces_service_graph_request_{name}"
+        paths.append(time_range.instant(f"sum by (client, server) (rate({metric}[{time_range.seconds}s]))"))
+        paths.append(time_range.instant(f"group by (client, connection_type, server) ({metric})"))
+    return paths
 
 
 def search(time_range: TimeRange, traceql: str) -> str:

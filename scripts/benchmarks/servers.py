@@ -9,28 +9,32 @@ import subprocess
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from typing import Any
 
-from .clients import request
+from .clients import BenchmarkError, request
 
-START_SECONDS = 180
+ROLLUP_THREAD = "vt-rollup"
 # The binaries would parse these variables as flags.
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("VT_", "VTCTL_"))}
-
-
-class BenchmarkError(Exception):
-    """A benchmark cannot continue."""
 
 
 class Deployment:
     """The servers under test. `insert`, `select` and `storage` are their addresses. 0 storage nodes mean vtsingle."""
 
     def __init__(
-        self, binaries: Path, folder: Path, storage_nodes: int, flags: list[str], storage_flags: Sequence[str] = ()
+        self,
+        binaries: Path,
+        folder: Path,
+        storage_nodes: int,
+        flags: Sequence[str] = (),
+        storage_flags: Sequence[str] = (),
+        insert_flags: Sequence[str] = (),
     ) -> None:
         self.binaries = binaries
         self.folder = folder
         self.flags = flags
-        self.storage_flags = ["--retentionPeriod=20y", f"--backup.url=file://{folder}/backups", *storage_flags]
+        self.storage_flags = storage_flags
+        self.insert_flags = insert_flags
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.is_cluster = storage_nodes > 0
         if self.is_cluster:
@@ -38,42 +42,41 @@ class Deployment:
         else:
             self.storage = free_addresses(1)
             self.insert = self.select = self.storage[0]
-        (folder / "backups").mkdir()
+        self.peers = ",".join(self.storage)
 
     def start(self) -> None:
-        insert = ["--otlpGRPCListenAddr=", "--insert.maxNewPartitionsPerMinute=0"]
+        insert = ["--otlpGRPCListenAddr=", *self.insert_flags]
         if not self.is_cluster:
             self.spawn("vtsingle", self.insert, *insert, f"--storageDataPath={self.folder}/data", *self.storage_flags)
         else:
-            peers = ",".join(self.storage)
             for index in range(len(self.storage)):
                 self.spawn_storage(index)
-            self.spawn("vtinsert", self.insert, *insert, f"--storageNode={peers}")
-            self.spawn("vtselect", self.select, f"--storageNode={peers}")
-        addresses = {self.insert, self.select, *self.storage}
-        self.wait_until(lambda: all(request(address, "/health").status == 200 for address in addresses))
+            self.spawn("vtinsert", self.insert, *insert, f"--storageNode={self.peers}")
+            self.spawn("vtselect", self.select, f"--storageNode={self.peers}")
+        self.wait_until(self.is_healthy)
         if self.is_cluster:
             self.wait_until(self.is_in_sync)
 
     def stop(self, stop_signal: signal.Signals = signal.SIGKILL) -> None:
-        for process in self.processes.values():
-            process.send_signal(stop_signal)
-            process.wait()
-        self.processes.clear()
+        for name in list(self.processes):
+            self.stop_process(name, stop_signal)
 
-    def restart(self) -> None:
-        """Replaces the processes, so that the next peak does not include earlier work."""
-        self.flush()
-        self.stop()
-        self.start()
+    def stop_process(self, name: str, stop_signal: signal.Signals = signal.SIGKILL) -> None:
+        self.processes[name].send_signal(stop_signal)
+        self.processes.pop(name).wait()
+
+    def add_storage(self) -> None:
+        self.storage += free_addresses(1)
+        self.spawn_storage(len(self.storage) - 1)
+        self.wait_until(self.is_in_sync)
 
     def flush(self) -> None:
         for address in self.storage:
-            request(address, "/internal/force_flush", body=b"")
+            request(address, "/internal/force_flush", body=b"").require_success("force_flush")
 
     def spawn_storage(self, index: int) -> None:
         address = self.storage[index]
-        cluster = [f"--cluster.peers={','.join(self.storage)}", f"--cluster.advertiseAddr={address}", "--replicationFactor=2"]
+        cluster = [f"--cluster.peers={self.peers}", f"--cluster.advertiseAddr={address}"]
         self.spawn(f"vtstorage-{index}", address, f"--storageDataPath={self.folder}/data-{index}", *cluster, *self.storage_flags)
 
     def spawn(self, name: str, address: str, *flags: str) -> None:
@@ -81,21 +84,53 @@ class Deployment:
         with (self.folder / f"{name}.log").open("ab") as log:
             self.processes[name] = subprocess.Popen(command, stdout=log, stderr=log, env=ENVIRONMENT)
 
-    def run_tool(self, name: str, *arguments: str) -> subprocess.CompletedProcess[str]:
-        return subprocess.run([str(self.binaries / name), *arguments], capture_output=True, text=True, env=ENVIRONMENT)
+    def run_tool(self, name: str, *arguments: str) -> str:
+        result = subprocess.run([str(self.binaries / name), *arguments], capture_output=True, text=True, env=ENVIRONMENT)
+        if result.returncode != 0:
+            raise BenchmarkError(f"{name} failed: {result.stdout}{result.stderr[-500:]}")
+        return result.stdout
+
+    def query(self, path: str) -> bytes:
+        return request(self.select, path).require_success(path).body
+
+    def rows(self, path: str) -> list[dict[str, str]]:
+        return [json.loads(line) for line in self.query(path).splitlines()]
+
+    def get_json(self, address: str, path: str) -> Any:
+        return json.loads(request(address, path).require_success(path).body)
+
+    def members(self) -> list[dict[str, Any]]:
+        response = request(self.storage[0], "/cluster/members")
+        return json.loads(response.body)["members"] if response.status == 200 else []
+
+    def is_healthy(self) -> bool:
+        return all(request(address, "/health").status == 200 for address in {self.insert, self.select, *self.storage})
 
     def is_in_sync(self) -> bool:
-        response = request(self.storage[0], "/cluster/members")
-        members = json.loads(response.body)["members"] if response.status == 200 else []
-        return sum(1 for member in members if member["live"] and member["in_sync"]) == len(self.storage)
+        return sum(1 for member in self.members() if member["live"] and member["in_sync"]) == len(self.storage)
 
-    def wait_until(self, condition: Callable[[], bool]) -> None:
-        deadline = time.monotonic() + START_SECONDS
+    def wait_until(self, condition: Callable[[], bool], timeout: float = 300, pause: float = 0.1) -> float:
+        """Returns the seconds waited."""
+        started = time.monotonic()
         while not condition():
             self.require_running()
-            if time.monotonic() > deadline:
-                raise BenchmarkError(f"the servers were not ready after {START_SECONDS} s")
-            time.sleep(0.1)
+            if time.monotonic() - started > timeout:
+                raise BenchmarkError(f"the servers did not reach the expected state in {timeout} s")
+            time.sleep(pause)
+        return time.monotonic() - started
+
+    def wait_for_zero(self, gauges: tuple[str, ...], seconds: float = 0) -> None:
+        """Waits until the gauges have been 0 for `seconds`."""
+        last_busy = time.monotonic()
+
+        def is_idle() -> bool:
+            nonlocal last_busy
+            if self.metric(*gauges) > 0:
+                last_busy = time.monotonic()
+                return False
+            return time.monotonic() - last_busy >= seconds
+
+        self.wait_until(is_idle, timeout=1800, pause=0.5)
 
     def require_running(self) -> None:
         for name, process in self.processes.items():
@@ -105,19 +140,18 @@ class Deployment:
 
     def metric(self, *names: str) -> float:
         """Returns the sum of these metrics or series over the storage nodes. A missing metric counts as 0."""
+        return sum(self.node_metric(address, *names) for address in self.storage)
+
+    def node_metric(self, address: str, *names: str) -> float:
         total = 0.0
-        for address in self.storage:
-            response = request(address, "/metrics")
-            if response.status != 200:
-                raise BenchmarkError(f"{address}/metrics: status {response.status}: {response.body[:300]!r}")
-            for line in response.body.decode().splitlines():
-                series, _, value = line.rpartition(" ")
-                if series in names or series.partition("{")[0] in names:
-                    total += float(value)
+        for line in request(address, "/metrics").require_success("/metrics").body.decode().splitlines():
+            series, _, value = line.rpartition(" ")
+            if series in names or series.partition("{")[0] in names:
+                total += float(value)
         return total
 
-    def cpu_seconds(self, role: str = "") -> float:
-        """Returns the CPU time so far of all processes, or of those of one binary."""
+    def cpu_seconds(self, role: str | tuple[str, ...] = "") -> float:
+        """Returns the CPU time so far of all processes, or of those of some binaries."""
         self.require_running()
         return sum(process_cpu_seconds(process.pid) for name, process in self.processes.items() if name.startswith(role))
 
@@ -143,17 +177,15 @@ class Deployment:
     def peak_mib(self) -> dict[str, float]:
         return self.resident_mib("VmHWM")
 
-    def current_mib(self) -> dict[str, float]:
-        return self.resident_mib("VmRSS")
-
     def resident_mib(self, field: str) -> dict[str, float]:
-        """Returns a size for each process, without the pages of mapped files, which the kernel can reclaim."""
+        """Returns the largest size for each binary, without the pages of mapped files, which the kernel can reclaim."""
         self.require_running()
-        sizes = {}
+        sizes: dict[str, float] = {}
         for name, process in self.processes.items():
             lines = Path(f"/proc/{process.pid}/status").read_text().splitlines()
             kib = {line.split(":")[0]: int(line.split()[1]) for line in lines if line.endswith(" kB")}
-            sizes[name] = (kib[field] - kib["RssFile"]) / 1024
+            binary = name.split("-")[0]
+            sizes[binary] = max(sizes.get(binary, 0), (kib[field] - kib["RssFile"]) / 1024)
         return sizes
 
 
