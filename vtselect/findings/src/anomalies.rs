@@ -1,13 +1,14 @@
 //! Entry point of anomaly detection. Runs the individual checks in order, cheap scans first.
 
 use super::call_counts::{CallsByParent, select_growing_operations};
-use super::call_graph::{TraceSelection, find_call_graph_anomalies, select_traces};
+use super::call_graph::find_call_graph_anomalies;
 use super::callees::scan_callees;
+use super::candidates::{coincident_detector, confirming_detector, detect_new, is_new, strongest_onset};
 use super::change_point::is_sufficient_baseline;
 use super::concurrent_reads::{BackgroundRead, read_each};
 use super::correlations::ComparedFields;
 use super::details::{add_host, resolve_suspected_peers};
-use super::detector::{AnomalyCandidate, AnomalyDetector, MAX_EXAMPLES, required_evidence_for};
+use super::detector::{AnomalyCandidate, AnomalyDetector, MAX_EXAMPLES};
 use super::example_traces::ExampleTraces;
 use super::grouping::{ServiceAnomaly, group_into_incidents};
 use super::impact::harm_per_span;
@@ -15,6 +16,7 @@ use super::incident_values::IncidentMeasurer;
 use super::minor_slowdowns::{discard_minor_slowdowns, is_minor};
 use super::operation_scan::{merge_rare_names, scan_operations};
 use super::operation_sketches::read_operation_sketches;
+use super::prefetch::Prefetcher;
 use super::queue_waits::{late_consumer_filter, read_queue_waits};
 use super::reader::{AnalysisReader, TraceSearchHit, count, group_number, id_filter};
 use super::root_cause::find_root_causes;
@@ -31,7 +33,6 @@ use common_model::span::SpanKind;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::{SpanField, SpanFilter, TraceOrder};
-use common_plan::schedule::maybe_yield;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
@@ -57,9 +58,6 @@ const MAX_WINDOW_SPANS: f64 = 400_000.0;
 /// Notifications are evaluated all day, so they read smaller windows, and run all checks only up to this many spans.
 const MAX_NOTIFICATION_WINDOW_SPANS: f64 = 20_000.0;
 const MAX_FULL_NOTIFICATION_SPANS: f64 = 300_000.0;
-
-/// Accepted probability that chance adds an unconfirmed anomaly next to a confirmed one.
-const COINCIDENT_FALSE_ALARM_RATE: f64 = 0.5;
 
 const PER_SPAN_SYMPTOMS: [AnomalySymptom; 2] = [AnomalySymptom::Failing, AnomalySymptom::Slower];
 
@@ -121,7 +119,7 @@ fn detect_with_sample(
     can_sample_traces: bool,
 ) -> Result<AnomalyReport, QueryError> {
     let minutes = TimeSteps::recent(report_range);
-    let mut all_series = read_operations(reader, minutes)?;
+    let all_series = read_operations(reader, minutes)?;
     let volume = SpanVolume::read(reader, minutes, &all_series)?;
     if depth == DetectionDepth::Notification && volume.total() <= MAX_FULL_NOTIFICATION_SPANS {
         depth = DetectionDepth::Full;
@@ -136,9 +134,13 @@ fn detect_with_sample(
         && all_series
             .iter()
             .any(|series| series.operation.kind == SpanKind::CONSUMER);
-    // These two depend on no other check.
-    let trace_selection = BackgroundRead::new(reader, |reader| select_traces(reader, &volume));
-    let reader = &trace_selection.alongside(reader);
+    // These three depend on no other check. Finishing one also advances those above it, so they finish in reverse order.
+    let silences = BackgroundRead::new(reader, |reader| check_silence(reader, &all_series, report_range));
+    let reader = &silences.alongside(reader);
+    let call_graph = BackgroundRead::new(reader, |reader| {
+        find_call_graph_anomalies(reader, &volume, MAX_EXAMPLES)
+    });
+    let reader = &call_graph.alongside(reader);
     let queue_waits = BackgroundRead::new(reader, |reader| {
         if needs_waits {
             read_queue_waits(&sample.restrict(reader), minutes)
@@ -147,20 +149,22 @@ fn detect_with_sample(
         }
     });
     let reader = &queue_waits.alongside(reader);
+    let prefetcher = Prefetcher::new(reader);
+    let reader = &reader.with_executor(&prefetcher);
     let sampled_reader = sample.restrict(reader);
     let mut search = AnomalySearch {
         reader,
+        prefetcher: &prefetcher,
         report_range,
         sample: &sample,
         sampled_reader: &sampled_reader,
         candidates: Vec::new(),
         service_anomalies: Vec::new(),
-        silences: Vec::new(),
         traces_to_load: BTreeSet::new(),
         omitted: 0,
         weights: OperationWeights::read(&sampled_reader, minutes.full_range(), minutes, &SpanFilter::All)?.into(),
     };
-    search.check_silence(&all_series)?;
+    search.prefetch_examples(&all_series);
     let needs_causes = depth != DetectionDepth::Notification || search.has_ongoing_anomaly(&all_series);
     let sampled_series = if is_detailed && needs_causes {
         search.read_sampled_series(&all_series, minutes)?
@@ -178,18 +182,19 @@ fn detect_with_sample(
     let mut is_sampled = is_detailed && !sample.is_complete();
     if depth == DetectionDepth::Full {
         is_sampled |= pilot_window(&sampled_series, minutes, volume.mean_weight).is_some();
+        prefetcher.queue(&sampled_reader, |reader| {
+            search.read_call_counts(reader, &sampled_series)
+        });
         search.check_subgroups(&sampled_series, volume.mean_weight)?;
     }
     search.check_call_counts(&sampled_series)?;
-    if let Some(steps) = TimeSteps::for_long_range(report_range).filter(|_| depth != DetectionDepth::Quick) {
-        all_series = read_operations(reader, steps)?;
-        search.weights = OperationWeights::read(reader, steps.full_range(), steps, &SpanFilter::All)?.into();
-        search.detect_confirmed(&all_series, &PER_SPAN_SYMPTOMS, 1, SeriesSource::AllSpans)?;
-    }
-    let call_graph_unavailable = needs_causes && !search.check_call_graph(&volume, &trace_selection)?;
-    let (evaluated_operations, skipped_operations) = count_coverage(&all_series, report_range);
+    let long_steps = TimeSteps::for_long_range(report_range).filter(|_| depth != DetectionDepth::Quick);
+    let long_series = long_steps.map(|steps| search.check_long_range(steps)).transpose()?;
+    let all_series = long_series.as_ref().unwrap_or(&all_series);
+    let call_graph_unavailable = needs_causes && !search.check_call_graph(&call_graph)?;
+    let (evaluated_operations, skipped_operations) = count_coverage(all_series, report_range);
     let first = |series: &OperationSeries| series.cells.iter().map(|cell| series.steps.start(cell.step)).min();
-    let (findings, omitted) = search.into_findings(depth)?;
+    let (findings, omitted) = search.into_findings(depth, &silences)?;
     if omitted > 0 {
         reader.report_limit("only the anomalies with the highest impact are listed: narrow the filter to see others");
     }
@@ -211,6 +216,19 @@ fn read_operations(reader: &AnalysisReader<'_>, steps: TimeSteps) -> Result<Vec<
         None => scan_operations(reader, steps, &SpanFilter::All)?,
     };
     Ok(merge_rare_names(all_series))
+}
+
+fn check_silence(
+    reader: &AnalysisReader<'_>,
+    all_series: &[OperationSeries],
+    report_range: TimeRange,
+) -> Result<Vec<AnomalyCandidate>, QueryError> {
+    let mut silences = find_silence(reader, all_series, report_range)?;
+    for silence in &mut silences {
+        silence.impact *= harm_per_span(silence.finding.symptom, silence.finding.operation.kind, 0.0);
+        silence.affects_requests = true;
+    }
+    Ok(silences)
 }
 
 /// Computes [`AnomalyReport::evaluated_operations`] and [`AnomalyReport::skipped_operations`].
@@ -240,15 +258,19 @@ enum SeriesSource {
     Sample,
 }
 
+/// A check that shares the round trips of the others.
+type BackgroundCheck<'a> = BackgroundRead<'a, Vec<AnomalyCandidate>>;
+
 /// State of one anomaly detection run.
 struct AnomalySearch<'a> {
     reader: &'a AnalysisReader<'a>,
+    /// The executor of both readers
+    prefetcher: &'a Prefetcher<'a>,
     report_range: TimeRange,
     sample: &'a SpanSample,
     sampled_reader: &'a AnalysisReader<'a>,
     candidates: Vec<AnomalyCandidate>,
     service_anomalies: Vec<ServiceAnomaly>,
-    silences: Vec<AnomalyCandidate>,
     traces_to_load: BTreeSet<TraceId>,
     /// Number of candidates that were not followed up
     omitted: usize,
@@ -257,13 +279,21 @@ struct AnomalySearch<'a> {
 }
 
 impl AnomalySearch<'_> {
-    fn check_silence(&mut self, all_series: &[OperationSeries]) -> Result<(), QueryError> {
-        self.silences = find_silence(self.reader, all_series, self.report_range)?;
-        for silence in &mut self.silences {
-            silence.impact *= harm_per_span(silence.finding.symptom, silence.finding.operation.kind, 0.0);
-            silence.affects_requests = true;
-        }
-        Ok(())
+    /// Queues the searches for examples of whole operations. Their checks run later, because they skip the anomalies that
+    /// more specific checks have found.
+    fn prefetch_examples(&self, all_series: &[OperationSeries]) {
+        self.prefetcher.queue(self.reader, |reader| {
+            let detector = confirming_detector(all_series, 1, self.report_range, &self.weights);
+            let mut found = detect_new(&detector, all_series, &PER_SPAN_SYMPTOMS, &[])?;
+            if let Some(since) = strongest_onset(&found) {
+                let detector = coincident_detector(all_series, since, self.report_range, &self.weights);
+                let coincident = detect_new(&detector, all_series, &PER_SPAN_SYMPTOMS, &found)?;
+                found.extend(coincident);
+            }
+            found.sort_by(|a, b| b.impact.total_cmp(&a.impact));
+            found.truncate(MAX_CANDIDATES_PER_CHECK);
+            read_each(reader, &found, search_examples)
+        });
     }
 
     /// True if a whole operation is worse than its baseline. Reads no spans.
@@ -318,16 +348,18 @@ impl AnomalySearch<'_> {
         Ok(())
     }
 
+    /// Checks durations and failures in longer steps, and returns their series.
+    fn check_long_range(&mut self, steps: TimeSteps) -> Result<Vec<OperationSeries>, QueryError> {
+        let all_series = read_operations(self.reader, steps)?;
+        self.weights = OperationWeights::read(self.reader, steps.full_range(), steps, &SpanFilter::All)?.into();
+        self.detect_confirmed(&all_series, &PER_SPAN_SYMPTOMS, 1, SeriesSource::AllSpans)?;
+        Ok(all_series)
+    }
+
     /// Checks the call graph. Returns false if its traces do not fit into memory, or a storage node of an earlier
     /// release cannot derive their peers.
-    fn check_call_graph(
-        &mut self,
-        volume: &SpanVolume,
-        selection: &BackgroundRead<'_, TraceSelection>,
-    ) -> Result<bool, QueryError> {
-        let found = selection
-            .finish()
-            .and_then(|selection| find_call_graph_anomalies(self.reader, volume, selection, MAX_EXAMPLES));
+    fn check_call_graph(&mut self, call_graph: &BackgroundCheck<'_>) -> Result<bool, QueryError> {
+        let found = call_graph.finish();
         let Some(mut found) = self.reader.optional_check("calls between services", found)? else {
             return Ok(false);
         };
@@ -351,16 +383,6 @@ impl AnomalySearch<'_> {
         self.detect_coincident(all_series, &[symptom], SeriesSource::Sample)
     }
 
-    /// Returns the onset of the ongoing confirmed anomaly with the most evidence.
-    fn strongest_onset(&self) -> Option<UnixNanos> {
-        let confirmed = self
-            .candidates
-            .iter()
-            .filter(|s| s.finding.is_confirmed && !s.change.has_ended);
-        let strongest = confirmed.max_by(|a, b| a.change.evidence().total_cmp(&b.change.evidence()));
-        strongest.map(|strongest| strongest.finding.since)
-    }
-
     /// Detects changes that began together with a confirmed anomaly. Less evidence is required, because the onset is
     /// given and such a change never raises an alarm on its own.
     fn detect_coincident(
@@ -369,16 +391,11 @@ impl AnomalySearch<'_> {
         symptoms: &[AnomalySymptom],
         source: SeriesSource,
     ) -> Result<(), QueryError> {
-        let Some(since) = self.strongest_onset() else {
+        let Some(since) = strongest_onset(&self.candidates) else {
             return Ok(());
         };
         let weights = self.weights.clone();
-        let detector = AnomalyDetector {
-            required_evidence: (all_series.len().max(10) as f64 / COINCIDENT_FALSE_ALARM_RATE).ln(),
-            report_from: self.report_range.start,
-            fixed_onset: Some(since),
-            weights: &weights,
-        };
+        let detector = coincident_detector(all_series, since, self.report_range, &weights);
         self.run_detector(detector, all_series, symptoms, source)
     }
 
@@ -402,12 +419,7 @@ impl AnomalySearch<'_> {
         symptoms: &[AnomalySymptom],
         source: SeriesSource,
     ) -> Result<(), QueryError> {
-        let mut found = Vec::new();
-        for series in all_series {
-            maybe_yield()?;
-            found.extend(symptoms.iter().filter_map(|symptom| detector.detect(series, *symptom)));
-        }
-        found.retain(|candidate| self.is_new(candidate));
+        let mut found = detect_new(&detector, all_series, symptoms, &self.candidates)?;
         if source == SeriesSource::Sample && !self.sample.is_complete() {
             found
                 .iter_mut()
@@ -422,15 +434,11 @@ impl AnomalySearch<'_> {
         found.sort_by_key(|candidate| candidate.finding.operation.name.is_none());
         let examples = read_each(self.reader, &found, search_examples)?;
         for (mut candidate, examples) in found.into_iter().zip(examples) {
-            if self.is_new(&candidate) && self.add_examples(&mut candidate, examples) {
+            if is_new(&candidate, &self.candidates) && self.add_examples(&mut candidate, examples) {
                 self.candidates.push(candidate);
             }
         }
         Ok(())
-    }
-
-    fn is_new(&self, candidate: &AnomalyCandidate) -> bool {
-        !self.candidates.iter().any(|known| known.is_duplicate_of(candidate))
     }
 
     /// Adds example spans to a candidate. Returns false if the affected spans turn out to come from too few traces.
@@ -452,12 +460,17 @@ impl AnomalySearch<'_> {
         self.detect_confirmed(&subgroups, &PER_SPAN_SYMPTOMS, tested_values, SeriesSource::Sample)
     }
 
+    fn read_call_counts(
+        &self,
+        reader: &AnalysisReader<'_>,
+        all_series: &[OperationSeries],
+    ) -> Result<Vec<CallsByParent>, QueryError> {
+        let growing = select_growing_operations(all_series, &self.candidates, strongest_onset(&self.candidates));
+        read_each(reader, &growing, |reader, series| CallsByParent::read(reader, series))
+    }
+
     fn check_call_counts(&mut self, all_series: &[OperationSeries]) -> Result<(), QueryError> {
-        let growing = select_growing_operations(all_series, &self.candidates, self.strongest_onset());
-        let all_callers = read_each(self.sampled_reader, &growing, |reader, series| {
-            CallsByParent::read(reader, series)
-        })?;
-        for callers in all_callers {
+        for callers in self.read_call_counts(self.sampled_reader, all_series)? {
             let known_count = self.candidates.len();
             self.detect_in_sample(
                 std::slice::from_ref(&callers.series),
@@ -474,7 +487,11 @@ impl AnomalySearch<'_> {
     }
 
     /// Returns the incidents to report, and the number of omitted ones.
-    fn into_findings(mut self, depth: DetectionDepth) -> Result<(Vec<AnomalyFinding>, usize), QueryError> {
+    fn into_findings(
+        mut self,
+        depth: DetectionDepth,
+        silences: &BackgroundCheck<'_>,
+    ) -> Result<(Vec<AnomalyFinding>, usize), QueryError> {
         discard_minor_slowdowns(&mut self.candidates, &mut self.service_anomalies);
         let unfiltered = self.reader.unfiltered();
         let spans = if self.candidates.is_empty() && self.service_anomalies.is_empty() {
@@ -486,7 +503,7 @@ impl AnomalySearch<'_> {
         let traces = ExampleTraces::new(&spans);
         let mut causes = find_root_causes(std::mem::take(&mut self.candidates), &traces)?;
         resolve_suspected_peers(&unfiltered, &mut causes)?;
-        causes.append(&mut self.silences);
+        causes.extend(silences.finish()?);
         let mut service_anomalies = std::mem::take(&mut self.service_anomalies);
         for anomaly in &mut service_anomalies {
             add_host(&mut anomaly.candidate, &traces);
@@ -498,6 +515,10 @@ impl AnomalySearch<'_> {
             sample: self.sample,
         };
         causes.truncate(MAX_REPORTED_FINDINGS);
+        self.prefetcher.queue(self.reader, |reader| {
+            let sample = self.sample;
+            IncidentMeasurer { reader, sample }.measure_all(&causes)
+        });
         for (rank, cause) in causes.iter_mut().enumerate() {
             if let Some(fields) = compared_fields(rank, depth) {
                 measurer.correlate(cause, fields)?;
@@ -546,22 +567,5 @@ fn compared_fields(rank: usize, depth: DetectionDepth) -> Option<ComparedFields>
         DetectionDepth::Notification => Some(ComparedFields::Version),
         DetectionDepth::Full if rank < MAX_TRACE_CORRELATED_FINDINGS => Some(ComparedFields::WholeTraces),
         DetectionDepth::Full => Some(ComparedFields::All),
-    }
-}
-
-/// Returns a detector of anomalies that are significant on their own. The series were picked from `selection_factor`
-/// times as many, which raises the required evidence.
-fn confirming_detector<'w>(
-    all_series: &[OperationSeries],
-    selection_factor: usize,
-    report_range: TimeRange,
-    weights: &'w OperationWeights,
-) -> AnomalyDetector<'w> {
-    let tests = all_series.iter().map(|series| series.threshold_powers().len() + 1);
-    AnomalyDetector {
-        required_evidence: required_evidence_for(tests.sum::<usize>().saturating_mul(selection_factor)),
-        report_from: report_range.start,
-        fixed_onset: None,
-        weights,
     }
 }

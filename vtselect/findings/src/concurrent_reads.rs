@@ -15,7 +15,7 @@ use common_plan::schedule::maybe_yield;
 use std::cell::RefCell;
 
 /// Ends the replays of a read whose plans never equal the recorded ones, as with NaN in a filter.
-const MAX_BATCHES_PER_READ: usize = 6;
+const MAX_BATCHES_PER_READ: usize = 12;
 
 type ReadFunction<'a, T> = Box<dyn Fn(&AnalysisReader<'_>) -> Result<T, QueryError> + 'a>;
 
@@ -25,7 +25,17 @@ pub(super) fn read_each<I, T>(
     items: &[I],
     read: impl Fn(&AnalysisReader<'_>, &I) -> Result<T, QueryError>,
 ) -> Result<Vec<T>, QueryError> {
-    let read = &read;
+    let reads = start_each(reader, items, &read)?;
+    reads.iter().map(BackgroundRead::finish).collect()
+}
+
+/// Like [`read_each`], for a caller that may not need all values. If plans run one at a time, a read costs nothing
+/// unless it is finished.
+pub(super) fn start_each<'a, I, T: 'a>(
+    reader: &'a AnalysisReader<'a>,
+    items: &'a [I],
+    read: &'a impl Fn(&AnalysisReader<'_>, &I) -> Result<T, QueryError>,
+) -> Result<Vec<BackgroundRead<'a, T>>, QueryError> {
     let mut reads = Vec::new();
     for item in items {
         reads.push(BackgroundRead::new(reader, move |reader| read(reader, item)));
@@ -33,7 +43,26 @@ pub(super) fn read_each<I, T>(
     if reads.len() > 1 {
         while run_batch(reader.executor, &reads, &[])?.is_some() {}
     }
-    reads.iter().map(BackgroundRead::finish).collect()
+    Ok(reads)
+}
+
+/// Returns the plans with which `read` begins, without running them.
+pub(super) fn first_plans<T>(
+    reader: &AnalysisReader<'_>,
+    read: impl FnOnce(&AnalysisReader<'_>) -> Result<T, QueryError>,
+) -> Vec<QueryPlan> {
+    let recorded = RecordedResults::new(reader.context);
+    // The error only stops the replay.
+    let _ = read(&reader.with_executor(&recorded));
+    recorded.missing.take()
+}
+
+/// True if the plans of a batch with this error should run separately. If one fails again, its read may have a fallback.
+pub(super) fn may_succeed_alone(error: &QueryError) -> bool {
+    matches!(
+        error,
+        QueryError::OverBudget { .. } | QueryError::Overloaded(_) | QueryError::Invalid(_)
+    )
 }
 
 /// A read whose plans run together with those of other work. It does nothing on its own until it is finished.
@@ -60,18 +89,24 @@ struct RecordedResults {
     missing: RefCell<Vec<QueryPlan>>,
 }
 
+impl RecordedResults {
+    fn new(context: &QueryContext) -> Self {
+        Self {
+            results: Vec::new(),
+            memory: context.scoped(),
+            batches: 0,
+            missing: RefCell::default(),
+        }
+    }
+}
+
 impl<'a, T> BackgroundRead<'a, T> {
     pub(super) fn new(
         reader: &'a AnalysisReader<'a>,
         read: impl Fn(&AnalysisReader<'_>) -> Result<T, QueryError> + 'a,
     ) -> Self {
         let state = if reader.executor.is_concurrent() {
-            ReadState::Replaying(RecordedResults {
-                results: Vec::new(),
-                memory: reader.context.scoped(),
-                batches: 0,
-                missing: RefCell::default(),
-            })
+            ReadState::Replaying(RecordedResults::new(reader.context))
         } else {
             ReadState::Deferred
         };
@@ -165,13 +200,7 @@ fn run_batch<T>(
         Ok(Vec::from_iter(results.map(|(_, result)| result)))
     });
     match other_results {
-        // Each plan may succeed alone. If not, the read that it belongs to may have a fallback.
-        Err(
-            QueryError::OverBudget { .. }
-            | QueryError::Overloaded(_)
-            | QueryError::Unsupported(_)
-            | QueryError::OverBucketLimit(_),
-        ) => {
+        Err(error) if may_succeed_alone(&error) => {
             reads.iter().for_each(BackgroundRead::defer);
             Ok(None)
         }

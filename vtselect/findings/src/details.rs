@@ -10,7 +10,7 @@ use common_model::time::TimeRange;
 use common_model::value::{AttrValue, find_path};
 use common_plan::contract::QueryError;
 use common_plan::query::derived::{self, DerivedField};
-use common_plan::query::{SpanField, SpanFilter, TraceOrder};
+use common_plan::query::{SpanField, SpanFilter, eval};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -137,16 +137,20 @@ pub(super) fn find_earlier_callee(
 ) -> Result<Option<Span>, QueryError> {
     let is_call_to_peer = SpanFilter::text_equals(DerivedField::Peer.column(), peer);
     let filter = call.filter().and(!failed()).and(is_call_to_peer);
-    let found = match reader.search(range, filter, TraceOrder::Newest, EARLIER_TRACES) {
+    let compiled_filter = filter.compile()?;
+    let found = match reader.newest_traces(range, filter, EARLIER_TRACES) {
         // Storage nodes of earlier releases do not know derived fields.
         Err(QueryError::Unsupported(_) | QueryError::OverBucketLimit(_)) => return Ok(None),
         found => found?,
     };
-    let ids = id_filter(SpanField::TraceId, found.iter().map(|found| found.example.trace));
+    let ids = id_filter(SpanField::TraceId, &found);
     let spans = reader.unfiltered().spans(TimeRange::ALL, ids, MAX_EARLIER_SPANS)?;
     let traces = ExampleTraces::new(&spans);
-    let is_found = |span: &&Span| found.iter().any(|found| found.example.span == span.span_id);
-    let calls: Vec<&Span> = spans.iter().filter(is_found).collect();
+    let first_calls = found.iter().filter_map(|trace| {
+        let is_call = |span: &&Span| span.trace_id == *trace && eval::matches(&compiled_filter, *span);
+        spans.iter().filter(is_call).min_by_key(|span| span.start)
+    });
+    let calls: Vec<&Span> = first_calls.collect();
     let callee = |call| Some(traces.callee_span(call)?.service_name().into_owned());
     let service = dominant_value(&calls, callee);
     let mut answers = calls.iter().filter_map(|call| traces.callee_span(call));

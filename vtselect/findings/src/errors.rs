@@ -12,7 +12,7 @@ use super::time_steps::{NANOS_PER_MINUTE, TimeSteps, preceding_range};
 use super::weights::OperationWeights;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{QueryContext, QueryError};
-use common_plan::query::{Column, QueryResult, QueryShape, SpanField, SpanFilter, TraceOrder};
+use common_plan::query::{Column, SpanField, SpanFilter};
 use common_plan::schedule::maybe_yield;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -246,14 +246,8 @@ fn find_examples(
 }
 
 fn root_success_rate(reader: &AnalysisReader<'_>, range: TimeRange) -> Result<Proportion, QueryError> {
-    let newest = QueryShape::Ranking {
-        limit: MAX_CHECKED_TRACES,
-        order: TraceOrder::Newest,
-    };
-    let QueryResult::Traces { found, .. } = reader.query(range, failed(), newest)? else {
-        return Err(QueryError::unexpected());
-    };
-    let traces = id_filter(SpanField::TraceId, found.iter().map(|found| found.trace.trace_id));
+    let newest = reader.newest_traces(range, failed(), MAX_CHECKED_TRACES)?;
+    let traces = id_filter(SpanField::TraceId, newest);
     let roots = traces.and(SpanFilter::without_parent());
     let functions = vec![count(Some(!failed())), count(None)];
     // Group by trace, so that each trace counts once regardless of its weight.

@@ -1,7 +1,7 @@
 //! The interface through which analyses run their plans.
 
 use common_model::span::Span;
-use common_model::value::Attribute;
+use common_model::value::{AttrValue, Attribute};
 use common_plan::contract::QueryError;
 use common_plan::query::{QueryPlan, QueryResult, ResultRowBatch};
 
@@ -37,7 +37,7 @@ pub fn batched_result_bytes(result: &QueryResult) -> usize {
         |span: &Span| size_of::<Span>() + span.attributes.iter().map(Attribute::memory_bytes).sum::<usize>();
     let rows_bytes = |rows: &ResultRowBatch| match rows {
         ResultRowBatch::Spans(spans) => spans.iter().map(span_bytes).sum::<usize>(),
-        ResultRowBatch::Columns(_) => 0,
+        ResultRowBatch::Columns(rows) => rows.len * rows.columns.len() * size_of::<AttrValue>(),
     };
     match result {
         QueryResult::Groups { groups, .. } => groups.memory_bytes(),

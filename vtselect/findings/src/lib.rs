@@ -23,7 +23,8 @@
 //! both from `example_traces`. `grouping` merges all of these into incidents and ranks them by `impact`, `correlations`
 //! finds attribute values that explain them, `incident_values` measures them exactly, and `summary` words them.
 //!
-//! All analyses query storage through a `reader` and its `executor`. `concurrent_reads` saves round trips.
+//! All analyses query storage through a `reader` and its `executor`. `concurrent_reads` and `prefetch` save round
+//! trips.
 //!
 //! *Evidence* is a log-likelihood ratio, as described in `change_point`. The *weight* of a span is the number of spans
 //! that it represents after sampling and downsampling.
@@ -32,6 +33,7 @@ mod anomalies;
 mod call_counts;
 mod call_graph;
 mod callees;
+mod candidates;
 mod change_point;
 mod concurrent_reads;
 mod correlations;
@@ -55,6 +57,7 @@ mod neighborhood;
 mod operation;
 mod operation_scan;
 mod operation_sketches;
+mod prefetch;
 mod queue_waits;
 mod reader;
 mod root_cause;

@@ -196,6 +196,21 @@ impl<'a> AnalysisReader<'a> {
         Ok(found.collect())
     }
 
+    /// Returns the ids of the newest traces that have a matching span. Unlike [`Self::search`], this does not join
+    /// traces across members, so it takes one round trip.
+    pub(super) fn newest_traces(
+        &self,
+        range: TimeRange,
+        filter: SpanFilter,
+        limit: usize,
+    ) -> Result<Vec<TraceId>, QueryError> {
+        let order = TraceOrder::Newest;
+        match self.query(range, filter, QueryShape::Ranking { limit, order })? {
+            QueryResult::Traces { found, .. } => Ok(found.iter().map(|found| found.trace.trace_id).collect()),
+            _ => Err(QueryError::unexpected()),
+        }
+    }
+
     /// Returns up to about `limit` matching rows, in any order.
     pub(super) fn rows(
         &self,

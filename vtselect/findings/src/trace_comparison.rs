@@ -5,6 +5,7 @@
 use super::change_point::Proportion;
 use super::event_comparison::{EVENT_NAME, event_names};
 use super::finding::may_be_cause;
+use super::prefetch::Prefetcher;
 use super::reader::{AnalysisReader, TraceSearchHit, id_filter};
 use super::trace_sample::{limit_total_spans, sample_similar_traces, sample_traces};
 use super::{FieldValuePair, SpanOperation};
@@ -87,13 +88,18 @@ pub fn trace_differences(
 pub(super) fn compare_traces<const N: usize>(
     reader: &AnalysisReader<'_>,
     mut selected: Vec<TraceSearchHit>,
-    others: [Vec<TraceSearchHit>; N],
+    mut others: [Vec<TraceSearchHit>; N],
 ) -> Result<[Vec<TraceValueDifference>; N], QueryError> {
     limit_total_spans(&mut selected, MAX_SPANS_PER_SIDE);
+    let prefetcher = Prefetcher::new(reader);
+    let reader = &reader.with_executor(&prefetcher);
+    for rest in &mut others {
+        limit_total_spans(rest, MAX_SPANS_PER_SIDE);
+        prefetcher.queue(reader, |reader| count_traces_by_value(reader, rest, span_values));
+    }
     let selected = count_traces_by_value(reader, &selected, span_values)?;
     let mut differences = [const { Vec::new() }; N];
-    for (found, mut rest) in differences.iter_mut().zip(others) {
-        limit_total_spans(&mut rest, MAX_SPANS_PER_SIDE);
+    for (found, rest) in differences.iter_mut().zip(others) {
         *found = significant_differences(&selected, &count_traces_by_value(reader, &rest, span_values)?);
     }
     Ok(differences)

@@ -10,8 +10,6 @@ mod missing_calls;
 mod requests;
 mod sample;
 
-pub(super) use sample::{TraceSelection, select_traces};
-
 use super::change_point::ProportionChange;
 use super::details::dominant_value;
 use super::detector::AnomalyCandidate;
@@ -40,9 +38,9 @@ const MIN_ENDED_NANOS: u64 = 120_000_000_000;
 pub(super) fn find_call_graph_anomalies(
     reader: &AnalysisReader<'_>,
     volume: &SpanVolume,
-    selection: TraceSelection,
     max_examples: usize,
 ) -> Result<Vec<AnomalyCandidate>, QueryError> {
+    let selection = sample::select_traces(reader, volume)?;
     let traces = sample::read_outlines(reader, selection)?;
     let mut calls = Vec::with_capacity(traces.len());
     for trace in &traces {

@@ -60,7 +60,7 @@ impl ListedTrace {
 }
 
 /// The traces of a sample, before their spans are read.
-pub(crate) struct TraceSelection {
+pub(super) struct TraceSelection {
     /// Their spans are within this range and match this filter
     range: TimeRange,
     filter: SpanFilter,
@@ -68,7 +68,7 @@ pub(crate) struct TraceSelection {
 }
 
 /// Samples the traces whose spans were counted in `volume`.
-pub(crate) fn select_traces(reader: &AnalysisReader<'_>, volume: &SpanVolume) -> Result<TraceSelection, QueryError> {
+pub(super) fn select_traces(reader: &AnalysisReader<'_>, volume: &SpanVolume) -> Result<TraceSelection, QueryError> {
     let range = volume.minutes.full_range();
     let mut seen = HashSet::new();
     let windows = volume.windows(super::STEP_NANOS, MAX_WINDOW_SPANS);

@@ -11,12 +11,14 @@ mod tenant;
 
 pub(super) use receivers::EXPORT_DELAY;
 
+use crate::concurrent_reads::start_each;
 use crate::detector::{AnomalyCandidate, required_evidence_for};
 use crate::environment::environment_conditions;
 use crate::reader::AnalysisReader;
 use crate::time_series::OperationSeries;
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
+use receivers::StoppedReceiver;
 
 /// Returns the ongoing silences at the end of `report_range`. `all_series` are its recent one-minute series.
 pub(super) fn find_silence(
@@ -40,12 +42,15 @@ pub(super) fn find_silent_receivers(
     // The filter selects the operations of interest. Whether they are silent depends on all spans of their environment.
     let reader = reader.unfiltered().restricted(environment_conditions(&reader.filter));
     let required_evidence = required_evidence_for(all_series.len());
+    let stopped = receivers::find_stopped_receivers(all_series);
+    let examine = |reader: &AnalysisReader<'_>, receiver: &StoppedReceiver| receiver.examine(reader, required_evidence);
+    let examinations = start_each(&reader, &stopped, &examine)?;
     let mut candidates: Vec<AnomalyCandidate> = Vec::new();
-    for receiver in receivers::find_stopped_receivers(all_series) {
+    for (receiver, examination) in stopped.iter().zip(&examinations) {
         // Servers come first. If a service only fails to export, its messages are probably still consumed.
         let is_explained = candidates.iter().any(|known| receiver.is_explained_by(&known.finding));
         if !is_explained {
-            candidates.extend(receiver.examine(&reader, required_evidence)?);
+            candidates.extend(examination.finish()?);
         }
     }
     Ok(candidates)

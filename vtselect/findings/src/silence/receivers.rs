@@ -3,9 +3,11 @@
 
 use super::period::{SilentPeriod, minutes_in};
 use super::senders::{Delivery, Senders, read_deliveries};
+use crate::concurrent_reads::read_each;
 use crate::detector::AnomalyCandidate;
 use crate::operation::kind_filter;
 use crate::operation_scan::{aggregate_histograms, read_cell};
+use crate::prefetch::Prefetcher;
 use crate::reader::{AnalysisReader, count, failed, group_number};
 use crate::time_series::OperationSeries;
 use crate::time_steps::TimeSteps;
@@ -102,6 +104,15 @@ impl StoppedReceiver {
         reader: &AnalysisReader<'_>,
         required_evidence: f64,
     ) -> Result<Option<AnomalyCandidate>, QueryError> {
+        let usual = self.window_until(self.period.last_usual_time());
+        let history = self.period.steps.full_range();
+        let prefetcher = Prefetcher::new(reader);
+        let reader = &reader.with_executor(&prefetcher);
+        prefetcher.queue(reader, |reader| self.is_anything_sent(&reader.unfiltered()));
+        prefetcher.queue(reader, |reader| self.period.read_onset(reader, self.operation.filter()));
+        prefetcher.queue(reader, |reader| self.read_duration(reader, usual));
+        prefetcher.queue(reader, |reader| Senders::read(reader, &self.operation, usual, history));
+
         // The series may have been filtered.
         if count_failures(reader, self.period.range(), self.operation.filter())?.total > 0.0 {
             return Ok(None);
@@ -110,17 +121,20 @@ impl StoppedReceiver {
             return Ok(None);
         }
         let since = self.period.read_onset(reader, self.operation.filter())?;
-        let usual = self.window_until(self.period.last_usual_time());
         let mut recent = self.window_until(self.settled_until.saturating_sub(self.read_duration(reader, usual)?));
         recent.start = recent.start.max(since);
         if minutes_in(recent) < MIN_SILENT_MINUTES {
             return Ok(None);
         }
-        let history = self.period.steps.full_range();
         let Some(senders) = Senders::read(reader, &self.operation, usual, history)? else {
             return Ok(None);
         };
+
+        // Messages that were sent later may have been waiting in the queue when the consumer stopped.
+        let before = self.window_until(senders.oldest_start);
         let reader = &reader.unfiltered();
+        prefetcher.queue(reader, |reader| self.is_finished_job(reader, &senders));
+        prefetcher.queue(reader, |reader| count_failures(reader, before, senders.filter()));
         let failures = count_failures(reader, recent, senders.filter())?;
         if failures.total <= 0.0
             || failures.fraction() > MAX_FAILED_FRACTION
@@ -129,13 +143,14 @@ impl StoppedReceiver {
             return Ok(None);
         }
 
-        // Messages that were sent later may have been waiting in the queue when the consumer stopped.
-        let before = self.window_until(senders.oldest_start);
         let succeeded = senders.filter().and(!failed());
         let kind = self.operation.kind;
         let until_silence = TimeRange::new(history.start, self.period.range().start);
-        let earlier = read_deliveries(reader, succeeded.clone(), kind, before, until_silence)?;
-        let latest = read_deliveries(reader, succeeded, kind, recent, history)?;
+        let periods = [(before, until_silence), (recent, history)];
+        let deliveries = read_each(reader, &periods, |reader, (sent, received)| {
+            read_deliveries(reader, succeeded.clone(), kind, *sent, *received)
+        })?;
+        let [earlier, latest]: [_; 2] = deliveries.try_into().map_err(|_| QueryError::unexpected())?;
         let (baseline, current) = self.missing_fractions(&earlier, &latest);
         if baseline.fraction() > MAX_BASELINE_FRACTION
             || current.fraction() < MIN_CURRENT_FRACTION

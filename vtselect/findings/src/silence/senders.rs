@@ -1,6 +1,7 @@
 //! Looks up in a few traces who sends messages or calls to an operation, and who receives them.
 
 use crate::SpanOperation;
+use crate::concurrent_reads::BackgroundRead;
 use crate::environment::{environment_filter, environment_of};
 use crate::operation::kind_filter;
 use crate::reader::{AnalysisReader, ExampleSpan, id_filter};
@@ -99,21 +100,14 @@ pub(super) fn read_deliveries(
 ) -> Result<Vec<Delivery>, QueryError> {
     let found = reader.search(range, filter, TraceOrder::Newest, SAMPLE_TRACES)?;
     let sent: Vec<ExampleSpan> = found.into_iter().map(|found| found.example).collect();
+    let linking = BackgroundRead::new(reader, |reader| match kind {
+        SpanKind::CONSUMER => read_linking_consumers(reader, &sent, history.end),
+        _ => Ok(Vec::new()),
+    });
     let ids = sent.iter().map(|sent| (sent.trace, sent.span));
-    let mut received = read_spans(reader, history, SpanField::ParentSpanId, ids)?;
+    let mut received = read_spans(&linking.alongside(reader), history, SpanField::ParentSpanId, ids)?;
     received.retain(|span| span.kind == kind);
-    if kind == SpanKind::CONSUMER
-        && let Some(oldest) = sent.iter().map(|sent| sent.start).min()
-    {
-        let linked_trace = Column::Link {
-            field: LinkField::TraceId,
-            index: None,
-        };
-        let traces = sent.iter().map(|sent| sent.trace.to_string().into()).collect();
-        let has_link = SpanFilter::Test(linked_trace, Predicate::Text(TextMatch::In(traces)));
-        let after_sending = TimeRange::new(oldest.saturating_sub(MAX_CLOCK_SKEW), history.end);
-        received.extend(reader.spans(after_sending, kind_filter(kind).and(has_link), MAX_LOADED_SPANS)?);
-    }
+    received.extend(linking.finish()?);
     let to_delivery = |sent: ExampleSpan| {
         let is_receiver = |span: &&Span| sources(span).any(|source| source == (sent.trace, sent.span));
         let receivers = received.iter().filter(is_receiver).map(SpanOperation::from_span);
@@ -122,7 +116,30 @@ pub(super) fn read_deliveries(
             receivers: receivers.collect(),
         }
     };
-    Ok(sent.into_iter().map(to_delivery).collect())
+    Ok(sent.iter().copied().map(to_delivery).collect())
+}
+
+/// Reads the consumer spans up to `end` that link to the traces of the `sent` messages.
+fn read_linking_consumers(
+    reader: &AnalysisReader<'_>,
+    sent: &[ExampleSpan],
+    end: UnixNanos,
+) -> Result<Vec<Span>, QueryError> {
+    let Some(oldest) = sent.iter().map(|sent| sent.start).min() else {
+        return Ok(Vec::new());
+    };
+    let linked_trace = Column::Link {
+        field: LinkField::TraceId,
+        index: None,
+    };
+    let traces = sent.iter().map(|sent| sent.trace.to_string().into()).collect();
+    let has_link = SpanFilter::Test(linked_trace, Predicate::Text(TextMatch::In(traces)));
+    let after_sending = TimeRange::new(oldest.saturating_sub(MAX_CLOCK_SKEW), end);
+    reader.spans(
+        after_sending,
+        kind_filter(SpanKind::CONSUMER).and(has_link),
+        MAX_LOADED_SPANS,
+    )
 }
 
 /// Returns the spans that may have sent what `span` receives: its parent and the messages that it links to.

@@ -6,6 +6,7 @@ mod events;
 mod fan_out;
 mod incidents;
 mod instrumented;
+mod rounds;
 mod sampled;
 mod silence;
 

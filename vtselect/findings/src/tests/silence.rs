@@ -13,7 +13,7 @@ use std::time::Duration;
 
 const SECOND: f64 = 1_000.0;
 
-fn ago(minutes: f64) -> UnixNanos {
+pub(super) fn ago(minutes: f64) -> UnixNanos {
     timestamp_at(END - minutes * MINUTE)
 }
 
@@ -26,7 +26,7 @@ fn resource(service: &str) -> Arc<Resource> {
 
 /// Returns 25 minutes of traces at 0.6 per second. In each, `web` calls `orders`, which sends a message to the
 /// consumer groups `mailer` and `audit`.
-fn shop() -> Vec<Span> {
+pub(super) fn shop() -> Vec<Span> {
     let steps = [
         ("web", "call", SpanKind::CLIENT, None, ("server.address", "orders")),
         ("orders", "order", SpanKind::SERVER, Some(0), ("tier", "free")),
@@ -69,11 +69,11 @@ fn is_in(span: &Span, service: &str) -> bool {
     span.service_name() == service
 }
 
-fn stop(spans: &mut Vec<Span>, service: &str, since: UnixNanos) {
+pub(super) fn stop(spans: &mut Vec<Span>, service: &str, since: UnixNanos) {
     spans.retain(|span| !is_in(span, service) || span.start < since);
 }
 
-fn change(spans: &mut [Span], service: &str, since: UnixNanos, edit: impl Fn(&mut Span)) {
+pub(super) fn change(spans: &mut [Span], service: &str, since: UnixNanos, edit: impl Fn(&mut Span)) {
     let changed = spans
         .iter_mut()
         .filter(|span| is_in(span, service) && span.start >= since);
