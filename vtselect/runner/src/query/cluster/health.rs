@@ -21,7 +21,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum NodeLiveness {
     Alive,
-    /// The node failed, and a probe is in flight.
+    /// The node failed, and its next probe decides whether it is down.
     Suspect,
     /// The node did not respond to a probe.
     Dead,
@@ -54,10 +54,17 @@ impl NodeHealthTracker {
 
     /// Records that a node failed. It is probed in the background until it responds or leaves the cluster.
     pub(super) fn report_failure(self: &Arc<Self>, id: NodeId) {
-        if let Entry::Vacant(entry) = self.failed.lock().entry(id) {
-            entry.insert(NodeLiveness::Suspect);
-            tokio::spawn(watch_failed(Arc::downgrade(self), id));
+        let mut failed = self.failed.lock();
+        if failed.contains_key(&id) {
+            return;
         }
+        // In a rolling restart, this node has stopped because the previous one is back. So a query that needs one of
+        // them must wait for the next probe instead of relying on the last one.
+        for liveness in failed.values_mut() {
+            *liveness = NodeLiveness::Suspect;
+        }
+        failed.insert(id, NodeLiveness::Suspect);
+        tokio::spawn(watch_failed(Arc::downgrade(self), id));
     }
 
     /// Returns how long the node has been reporting that it may be missing data, as observed by queries.

@@ -56,6 +56,22 @@ async fn dead_node_is_skipped_until_it_responds_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn restarted_node_is_used_if_the_next_one_stops_before_it_is_probed() {
+    for allow_partial in [false, true] {
+        let fixture = FanoutFixture::simple();
+        for id in 1..=3 {
+            fixture.cluster.set_fault(id, FakeNodeFault::ConnectionRefused);
+            let (result, partial) = fixture.query(&rows(), allow_partial).await.unwrap();
+            assert!(!partial, "node {id} is down");
+            assert_eq!(span_occurrences(&result), span_occurrences(&fixture.expected(&rows())));
+            // The paused clock advances only after the first probe has failed.
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            fixture.cluster.set_fault(id, None);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn unreachable_data_causes_an_error_or_a_partial_result() {
     let fixture = FanoutFixture::simple();
     fixture.cluster.set_fault(1, FakeNodeFault::ConnectionRefused);
