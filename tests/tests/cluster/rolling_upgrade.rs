@@ -7,6 +7,7 @@ use super::killed_in_transfer::{slow_transfer_layout, wait_for_transfer};
 use super::under_load;
 use serde_json::json;
 use tests::cluster::ClusterLayout;
+use tests::documents::{ManualPage, OperatorShell};
 use tests::process::Server;
 use tests::release;
 
@@ -82,6 +83,17 @@ fn upgrade_during_rebalancing(commit: &str) {
     cluster.wait_for_equal_digests();
 }
 
+/// Runs the manual's command for a storage host. A restart with the current build replaces the package installation.
+fn upgrade_as_documented(node: &mut Server) {
+    let commands = ManualPage::open("operate/upgrading.md").commands("Upgrade with packages");
+    let (precondition, _) = commands[0]
+        .split_once("&& apt install")
+        .expect("an installation command");
+    OperatorShell::for_node(node.http_addr()).run(precondition);
+    assert!(node.stop().success());
+    node.start_upgraded();
+}
+
 /// Upgrades a cluster from `commit`, so that nodes of that release and of the current build are members side by side.
 fn upgrade_from(commit: &str) {
     let Some(bin_dir) = release::binary_dir(commit) else {
@@ -103,14 +115,10 @@ fn upgrade_from(commit: &str) {
             load.check_one(select);
         };
         check(&early_select);
-        for node in 0..cluster.storage.len() {
-            assert!(cluster.storage[node].stop().success());
-            cluster.storage[node].start_upgraded();
-            cluster.wait_in_sync();
+        for node in &mut cluster.storage {
+            upgrade_as_documented(node);
             check(&early_select);
             check(&cluster.select[0]);
-            // A query that found this node stopped does not try it again, so let it finish before the next one stops.
-            load.wait_for_more(100);
         }
         for node in cluster.insert.iter_mut().chain(&mut cluster.select) {
             assert!(node.stop().success());
@@ -118,6 +126,8 @@ fn upgrade_from(commit: &str) {
             // Give a client that found this node stopped time to try the next one before that is stopped too.
             load.wait_for_more(100);
         }
+        cluster.wait_in_sync();
+        check(&early_select);
         check(&cluster.select[0]);
     });
     load.check(&cluster.select[0]);
