@@ -19,16 +19,8 @@ enum CgroupVersion {
 }
 
 impl MemoryCgroup {
-    /// Returns `None` and reports the test as skipped if no cgroup can be created.
+    /// Returns `None` if no cgroup can be created. Under cgroup v2, even root cannot subdivide one that has processes.
     pub fn new(bytes: u64) -> Option<Self> {
-        let group = Self::create_child(bytes);
-        if group.is_none() {
-            common_testing::skip::skip_test("needs root and a memory cgroup that it may subdivide");
-        }
-        group
-    }
-
-    fn create_child(bytes: u64) -> Option<Self> {
         static NEXT_ID: AtomicU32 = AtomicU32::new(0);
         let (parent, version) = current_cgroup()?;
         if version == CgroupVersion::Version2 {

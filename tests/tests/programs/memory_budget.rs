@@ -16,7 +16,7 @@ fn limit_mib(server: &Server, consumer: &str) -> Option<u64> {
 }
 
 /// Returns the peak resident memory without the pages of the executable.
-fn peak_mib(server: &Server) -> u64 {
+pub(super) fn peak_mib(server: &Server) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid())).expect("the process runs");
     let kib = |name: &str| -> u64 {
         let value = status.lines().find_map(|line| line.strip_prefix(name)).expect(name);

@@ -2,6 +2,7 @@
 //! process is OOM-killed. `VT_TEST_CPUS` sets the number of CPUs that the processes assume.
 
 use super::bad_input::{PROTOBUF, span};
+use super::memory_budget::peak_mib;
 use prost::Message;
 use std::ops::Range;
 use std::sync::Barrier;
@@ -12,6 +13,8 @@ use tests::load::{attribute, request_for_service};
 use tests::process::{Client, Server, ServerBinary, ServerOptions, TEST_TIMEOUT};
 
 const GIB: u64 = 1 << 30;
+/// The default of `--memory.allowedPercent`.
+const ALLOWED_PERCENT: u64 = 90;
 const QUERIES: usize = 40;
 /// Each query holds the strings of all spans, and copies of them. With this many spans a single query fits in memory,
 /// but forty need several GiB.
@@ -21,6 +24,33 @@ const TOTAL_SPANS: u64 = 50_000;
 const STRING_LEN: usize = 4_000;
 /// A long timeout, so that the speed of the machine does not matter.
 const LONG_QUERY_TIMEOUT: &str = "--search.maxQueryDuration=5m";
+
+/// A limit of 1 GiB for one process. The kernel enforces it if the host provides a cgroup. Otherwise the process gets
+/// the budget that it would derive from that cgroup, and its peak memory shows whether it would have been killed.
+struct MemoryLimit(Option<MemoryCgroup>);
+
+impl MemoryLimit {
+    fn new() -> Self {
+        Self(MemoryCgroup::new(GIB))
+    }
+
+    fn options(&self, binary: ServerBinary) -> ServerOptions {
+        let options = ServerOptions::for_binary(binary);
+        match &self.0 {
+            Some(group) => options.prefix(group.command_prefix()),
+            None => options.flag(format!("--memory.allowedBytes={}", GIB * ALLOWED_PERCENT / 100)),
+        }
+    }
+
+    fn assert_not_exceeded(&self, server: &Server) {
+        if let Some(group) = &self.0 {
+            assert_eq!(group.oom_kills(), 0, "{}", server.log());
+        } else {
+            let peak = peak_mib(server);
+            assert!(peak < (GIB >> 20), "{peak} MiB");
+        }
+    }
+}
 
 /// Returns a thread count flag that makes a process assume many CPUs.
 fn threads_flag(flag: &str) -> String {
@@ -83,14 +113,18 @@ fn run_heavy_queries(insert: &Client, select: &Client) {
     send_spans(insert, 0..FITTING_SPANS);
     let succeeded = run_concurrent_queries(select, QUERIES, FITTING_SPANS);
     assert!(succeeded > QUERIES / 2, "{succeeded} of {QUERIES} queries succeeded");
+    // Under memory pressure, queries are rejected instead of queued. Each must succeed when it is retried alone.
+    for _ in succeeded..QUERIES {
+        assert_eq!(run_concurrent_queries(select, 1, FITTING_SPANS), 1, "a retry failed");
+    }
     send_spans(insert, FITTING_SPANS..TOTAL_SPANS);
     run_concurrent_queries(select, tests::short_or_long(8, QUERIES), TOTAL_SPANS);
 }
 
-/// Asserts that no process was killed and that the next query succeeds.
-fn assert_healthy(client: &Client, groups: &[&MemoryCgroup], servers: &[&Server]) {
-    for (group, server) in groups.iter().zip(servers) {
-        assert_eq!(group.oom_kills(), 0, "{}", server.log());
+/// Asserts that no process has exceeded its limit and that the next query succeeds.
+fn assert_healthy(client: &Client, limits: &[&MemoryLimit], servers: &[&Server]) {
+    for (limit, server) in limits.iter().zip(servers) {
+        limit.assert_not_exceeded(server);
         assert_eq!(server.get("/health").0, 200);
     }
     let count = client.get("/select/logsql/query?query=*|stats+count()+n");
@@ -99,23 +133,22 @@ fn assert_healthy(client: &Client, groups: &[&MemoryCgroup], servers: &[&Server]
 
 #[test]
 fn a_single_node_completes_most_heavy_queries() {
-    let Some(group) = MemoryCgroup::new(GIB) else { return };
-    let server = ServerOptions::default()
-        .prefix(group.command_prefix())
+    let limit = MemoryLimit::new();
+    let server = limit
+        .options(ServerBinary::Single)
         .flag(threads_flag("storage.queryThreads"))
         .flag(LONG_QUERY_TIMEOUT)
         .start();
     run_heavy_queries(&server, &server);
-    assert_healthy(&server, &[&group], &[&server]);
+    assert_healthy(&server, &[&limit], &[&server]);
 }
 
 #[test]
 fn storage_and_select_nodes_complete_most_heavy_queries() {
-    let (Some(storage_group), Some(select_group)) = (MemoryCgroup::new(GIB), MemoryCgroup::new(GIB)) else {
-        return;
-    };
-    let storage = ServerOptions::for_binary(ServerBinary::Storage)
-        .prefix(storage_group.command_prefix())
+    let storage_limit = MemoryLimit::new();
+    let select_limit = MemoryLimit::new();
+    let storage = storage_limit
+        .options(ServerBinary::Storage)
         .flag("--replicationFactor=1")
         .flag(threads_flag("storage.queryThreads"))
         .start();
@@ -123,12 +156,12 @@ fn storage_and_select_nodes_complete_most_heavy_queries() {
     let insert = ServerOptions::for_binary(ServerBinary::Insert)
         .flag(&storage_flag)
         .start();
-    let select = ServerOptions::for_binary(ServerBinary::Select)
-        .prefix(select_group.command_prefix())
+    let select = select_limit
+        .options(ServerBinary::Select)
         .flag(&storage_flag)
         .flag(threads_flag("search.queryThreads"))
         .flag(LONG_QUERY_TIMEOUT)
         .start();
     run_heavy_queries(&insert, &select);
-    assert_healthy(&select, &[&storage_group, &select_group], &[&storage, &select]);
+    assert_healthy(&select, &[&storage_limit, &select_limit], &[&storage, &select]);
 }
