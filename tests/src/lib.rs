@@ -7,6 +7,7 @@ pub mod cgroup;
 pub mod cluster;
 pub mod conformance;
 pub mod contract_suite;
+pub mod deployment;
 pub mod documents;
 pub mod hanging_disk;
 pub mod load;
@@ -18,5 +19,6 @@ pub mod sample;
 pub mod seaweedfs;
 pub mod vtctl;
 pub mod vtgen;
+pub mod wait;
 
 pub use common_testing::long_run::short_or_long;

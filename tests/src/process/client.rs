@@ -84,6 +84,14 @@ impl Client {
         try_read(self.get_request(path).call().ok()?).ok()
     }
 
+    /// Sends a GET request and returns the body. Any outcome other than status 200 is an error.
+    pub fn get_ok(&self, path: &str) -> Result<String, String> {
+        match self.try_get(path) {
+            Some((200, body)) => Ok(body),
+            response => Err(format!("{path}: {response:?}")),
+        }
+    }
+
     /// Sends a GET request, asserts status 200, and parses the body as JSON.
     pub fn get_json(&self, path: &str) -> serde_json::Value {
         let (status, body) = self.get(path);

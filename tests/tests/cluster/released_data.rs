@@ -2,13 +2,13 @@
 //! `tests/released` holds them and explains how to record another one.
 
 mod backups;
-pub(crate) mod deployment;
 mod derived;
 mod exports;
 mod lease;
 mod lifecycle;
 pub(crate) mod releases;
 mod rollups;
+pub(crate) mod startup;
 
 pub(crate) use releases::test_releases_since;
 

@@ -18,10 +18,10 @@ mod running;
 mod text_output;
 
 use crate::released_data::RecordedRelease;
-use crate::released_data::deployment::Topology;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::Path;
+use tests::deployment::Topology;
 
 /// The items under one heading, such as the flags of a binary or the fields of a response.
 type InterfaceItems = BTreeSet<String>;

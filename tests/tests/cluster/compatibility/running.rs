@@ -8,12 +8,14 @@ use super::corpus::{self, TenantProfile};
 use super::responses::{self, FieldDetail};
 use super::routes::{ALL_SOCKETS, LOG_ROUTES, sockets};
 use super::{InterfaceItems, PublicInterface, metrics, openapi, probes, text_output};
-use crate::released_data::deployment::{Deployment, StartOptions, Topology, eventually};
+use crate::released_data::startup::{StartOptions, open_release};
 use crate::released_data::{RecordedRelease, released_dir, test_releases_since};
 use crate::under_load;
 use regex::Regex;
 use std::path::{Path, PathBuf};
+use tests::deployment::{Deployment, Topology};
 use tests::process::Server;
+use tests::wait::eventually;
 
 /// Number of runs per recording. Only items common to all runs are kept, because the rest depend on timing.
 const RECORDED_RUNS: usize = 3;
@@ -32,7 +34,7 @@ fn start(release: &Path, topology: Topology, bin_dir: Option<PathBuf>) -> Deploy
         flags,
         restore: None,
     };
-    let deployment = Deployment::open(release, topology, &options);
+    let deployment = open_release(release, topology, &options);
     let profile = TenantProfile {
         marker: "sample",
         service: "vault",

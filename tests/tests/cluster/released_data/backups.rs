@@ -1,12 +1,14 @@
 //! Backups that a release has made of its lifecycle state. The current build restores, verifies and expires them.
 
-use super::deployment::{BACKUP, Deployment, RestoreSource, StartOptions, Topology, ensure, eventually};
 use super::lifecycle::{LifecycleRecord, WRITABLE, check_state};
+use super::startup::{BACKUP, RestoreSource, StartOptions, open_release, open_unpacked};
 use super::{RecordedRelease, read_record, request, test_releases_since, unpack, value_matches, write_archives};
 use crate::under_load;
 use serde_json::{Value, json};
 use std::ops::Range;
 use std::path::Path;
+use tests::deployment::{Deployment, Topology};
+use tests::wait::{ensure, eventually};
 
 /// The traces of one [`request`], which are in the backup and were erased after it. A restore returns the responses of
 /// the lifecycle state only if it applies the erasure request from the backup location.
@@ -31,7 +33,7 @@ fn check_backup(release: &Path, topology: Topology) {
         ..StartOptions::default()
     };
     let root = unpack(&release.join(format!("{name}.tar.zst")));
-    let deployment = Deployment::open_unpacked(root, topology, &options);
+    let deployment = open_unpacked(root, topology, &options);
     let released: Value = read_record(release, &name);
     let found = list_and_verify(&deployment);
     assert!(
@@ -63,7 +65,7 @@ fn record_release_backups() {
     let release = RecordedRelease::from_environment();
     for topology in [Topology::Single, Topology::Cluster] {
         let today = LifecycleRecord::read(&release.folder, topology).today;
-        let mut deployment = Deployment::open(&release.folder, topology, &StartOptions::for_recording(&release));
+        let mut deployment = open_release(&release.folder, topology, &StartOptions::for_recording(&release));
         deployment
             .insert()
             .send_otlp_json(&request(ERASED_TRACES.start, today.start(WRITABLE)));

@@ -1,7 +1,6 @@
 //! Block summaries, group filters and a merged rollup that a release has built. Queries trust them instead of reading
 //! blocks, so a build that misreads them would silently omit spans.
 
-use super::deployment::{ensure, eventually};
 use super::{
     DAYS, LONG_RETENTION, RecordedRelease, check_responses, flush, query_lines, record_responses, test_releases_since,
     unpack, write_archives,
@@ -9,6 +8,7 @@ use super::{
 use serde_json::{Value, json};
 use std::path::Path;
 use tests::process::{Server, ServerOptions};
+use tests::wait::{ensure, eventually};
 
 const FIXTURE: &str = "single-derived";
 /// The number of spans in each block. Eight rollups are merged. So are eight blocks, unless their sizes differ.

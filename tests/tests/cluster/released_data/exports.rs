@@ -1,13 +1,14 @@
 //! Files that `vtctl export` of a release has written. The current build imports every field and downsampling weight.
 
-use super::deployment::{Deployment, StartOptions, Topology};
 use super::lifecycle::{FULL_IN_BUCKET, LifecycleRecord, WRITABLE};
+use super::startup::{StartOptions, open_release};
 use super::{LONG_RETENTION, RecordedRelease, query_lines, read_record, test_releases_since, unpack, write_archives};
 use common_model::otlp::decode;
 use common_model::span::Span;
 use serde_json::Value;
 use std::path::Path;
 use tests::contract_suite::assert_same_spans;
+use tests::deployment::Topology;
 use tests::process::{Server, ServerOptions};
 use tests::vtctl::vtctl_json;
 
@@ -60,7 +61,7 @@ test_releases_since!(v0_4_0, an_otlp_export_is_imported);
 fn record_release_exports() {
     let release = RecordedRelease::from_environment();
     let today = LifecycleRecord::read(&release.folder, Topology::Single).today;
-    let deployment = Deployment::open(
+    let deployment = open_release(
         &release.folder,
         Topology::Single,
         &StartOptions::for_recording(&release),

@@ -1,12 +1,14 @@
 //! The lease that a release has left on its folder in the bucket. The current build waits for it to expire, and then
 //! continues in the same folder.
 
-use super::deployment::{Deployment, StartOptions, Topology, ensure, eventually};
 use super::lifecycle::LifecycleRecord;
+use super::startup::{StartOptions, lifecycle_archive, open_unpacked};
 use super::{test_releases_since, unpack};
 use crate::under_load;
 use serde_json::{Value, json};
 use std::path::Path;
+use tests::deployment::Topology;
+use tests::wait::{ensure, eventually};
 
 /// Longer than the test's timeout.
 const LONG_PERIOD_MS: u64 = 600_000;
@@ -24,7 +26,7 @@ fn write_marker(file: &Path, marker: &Value) {
 
 fn check_lease(release: &Path, topology: Topology) {
     let folder = LifecycleRecord::read(release, topology).folder;
-    let root = unpack(&release.join(topology.archive()));
+    let root = unpack(&release.join(lifecycle_archive(topology)));
     let file = root.path().join(format!("bucket/{folder}.json"));
     let mut released = read_marker(&file);
     // The id is derived from the boot and an inode number, so a copy on the recording machine can get the same one.
@@ -35,7 +37,7 @@ fn check_lease(release: &Path, topology: Topology) {
     extended["lease"]["period_ms"] = json!(LONG_PERIOD_MS);
     write_marker(&file, &extended);
 
-    let deployment = Deployment::open_unpacked(root, topology, &StartOptions::default());
+    let deployment = open_unpacked(root, topology, &StartOptions::default());
     let reports = || deployment.storage().iter().map(|node| node.get_json("/cluster/bucket"));
     let host = released["lease"]["host"].as_str().unwrap();
     eventually(|| {

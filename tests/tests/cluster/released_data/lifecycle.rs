@@ -4,7 +4,9 @@
 //! The tests pass on any later date, because a store counts ages from its persisted current date. That date follows the
 //! clock immediately only when it advances by one day, and no partition below is within a day of a limit.
 
-use super::deployment::{Deployment, RestoreSource, SNAPSHOT, StartOptions, Topology, ensure, eventually};
+use super::startup::{
+    RestoreSource, SNAPSHOT, StartOptions, bucket_dir, open_release, restart_with_bucket, start_empty,
+};
 use super::{
     RecordedRelease, RecordedResponse, as_tenant, flush, list_matches, query_lines, query_paths, read_record,
     record_responses, request, test_releases_since, write_archives,
@@ -16,6 +18,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use tests::deployment::{Deployment, Topology};
+use tests::wait::{ensure, eventually};
 
 // The partitions, by their age in days when they were written.
 /// In the bucket, and moved to the trash by the global retention.
@@ -206,7 +210,7 @@ fn check_downsampling_is_undone(deployment: &Deployment, today: RecordingDay) {
 
 /// A store deletes objects only in a folder that it owns.
 fn check_folder_is_owned(deployment: &Deployment, record: &LifecycleRecord) {
-    let folder = deployment.bucket().join(&record.folder);
+    let folder = bucket_dir(deployment.root()).join(&record.folder);
     assert!(!span_objects(&folder).is_empty());
     deployment.run_admin_command("settings retention=7d");
     eventually(|| {
@@ -229,7 +233,7 @@ pub(super) fn check_state(deployment: &Deployment, record: &LifecycleRecord) {
 
 fn check_data_directories(release: &Path, topology: Topology) {
     let record = LifecycleRecord::read(release, topology);
-    let deployment = Deployment::open(release, topology, &StartOptions::default());
+    let deployment = open_release(release, topology, &StartOptions::default());
     check_state(&deployment, &record);
     check_downsampling_is_undone(&deployment, record.today);
     check_folder_is_owned(&deployment, &record);
@@ -240,7 +244,7 @@ fn check_snapshots(release: &Path, topology: Topology) {
         restore: Some(RestoreSource::Snapshot),
         ..StartOptions::default()
     };
-    let deployment = Deployment::open(release, topology, &options);
+    let deployment = open_release(release, topology, &options);
     check_state(&deployment, &LifecycleRecord::read(release, topology));
 }
 
@@ -277,7 +281,7 @@ fn fill(deployment: &Deployment, today: RecordingDay) {
 }
 
 pub(super) fn move_to_bucket(deployment: &mut Deployment, today: RecordingDay, ages: &[u32]) {
-    deployment.restart_with_bucket();
+    restart_with_bucket(deployment);
     eventually(|| {
         let report = deployment.storage()[0].get_json("/cluster/bucket");
         let is_evicted = |age: &u32| partition(&report, &today.date(*age))["on_disks"] == false;
@@ -334,7 +338,7 @@ fn record_release_lifecycle_state() {
     for topology in [Topology::Single, Topology::Cluster] {
         let today = RecordingDay::now();
         let paths = query_paths(today.start(IN_TRASH), today.start(WRITABLE));
-        let mut deployment = Deployment::empty(topology, &options);
+        let mut deployment = start_empty(topology, &options);
         fill(&deployment, today);
         move_to_bucket(&mut deployment, today, &IN_BUCKET);
         downsample(&deployment, today);

@@ -2,8 +2,8 @@
 //! earlier format. It then replaces them, and gives the same responses before and after that. Only quantiles may
 //! differ, by up to 1 %.
 
-use super::deployment::{Deployment, StartOptions, Topology, ensure, eventually};
 use super::lifecycle::{FULL_IN_BUCKET, RecordingDay, WRITABLE, compare, move_to_bucket, try_query};
+use super::startup::{StartOptions, open_unpacked, start_empty};
 use super::{
     RecordedRelease, RecordedResponse, as_tenant, flush, read_record, record_responses, test_releases_since, unpack,
     write_archives,
@@ -11,6 +11,8 @@ use super::{
 use crate::under_load;
 use serde_json::{Value, json};
 use std::path::Path;
+use tests::deployment::{Deployment, Topology};
+use tests::wait::{ensure, eventually};
 use url::form_urlencoded::Serializer;
 
 const SECOND: u64 = 1_000_000_000;
@@ -88,7 +90,7 @@ fn quantiles(value: &Value) -> Vec<f64> {
 fn check_rollups(release: &Path, topology: Topology) {
     let name = fixture_name(topology);
     let root = unpack(&release.join(format!("{name}.tar.zst")));
-    let mut deployment = Deployment::open_unpacked(root, topology, &StartOptions::default());
+    let mut deployment = open_unpacked(root, topology, &StartOptions::default());
     if RELEASES_WITH_OBSOLETE_ROLLUPS
         .iter()
         .any(|folder| release.ends_with(folder))
@@ -179,7 +181,7 @@ fn record_release_rollups() {
     let release = RecordedRelease::from_environment();
     for topology in [Topology::Single, Topology::Cluster] {
         let today = RecordingDay::now();
-        let mut deployment = Deployment::empty(topology, &StartOptions::for_recording(&release));
+        let mut deployment = start_empty(topology, &StartOptions::for_recording(&release));
         for age in AGES {
             for tenant in [0, 1] {
                 as_tenant(deployment.insert(), tenant).send_otlp_json(&calls(today, age, tenant));

@@ -36,13 +36,13 @@ fn wait_until(description: &str, mut condition: impl FnMut() -> bool) {
 }
 
 /// The running nodes of a cluster, or `vtsingle` in all roles.
-struct Deployment<'s> {
+struct RollupNodes<'s> {
     insert: &'s Server,
     select: &'s Server,
     storage: &'s [Server],
 }
 
-impl<'s> Deployment<'s> {
+impl<'s> RollupNodes<'s> {
     fn single(server: &'s Server) -> Self {
         Self {
             insert: server,
@@ -202,7 +202,7 @@ fn rollups_equal_scans_throughout_the_life_of_a_partition() {
     let mut comparison = RandomComparison::new(2, workload.windows());
     let old_days = workload.old_days();
 
-    let single = Deployment::single(&server);
+    let single = RollupNodes::single(&server);
     single.ingest(&mut workload, &mut comparison);
     single.erase(&workload.leak, 1);
     single.compare_before_and_after_rebuild(&mut comparison);
@@ -230,18 +230,18 @@ fn rollups_equal_scans_throughout_the_life_of_a_partition() {
     assert!(server.stop().success());
     server.start_again_with_flag("--rollups.dimensions=span.route");
     by_route.assert_equals_scan_for_all_time(&server);
-    Deployment::single(&server).wait_for_rollups();
+    RollupNodes::single(&server).wait_for_rollups();
     assert!(by_route.rows_from_rollups(&server, ReadMethod::Rollups) >= count_spans(&server) * 2 / 3);
     by_route.assert_equals_scan_for_all_time(&server);
 
     downsample(&server, old_days);
-    Deployment::single(&server).compare_before_and_after_rebuild(&mut comparison);
+    RollupNodes::single(&server).compare_before_and_after_rebuild(&mut comparison);
     for day in old_days {
         run_admin_command(&server, &["downsampling", "confirm", &day.to_string()]);
     }
 
     move_to_bucket(&mut server, bucket.path(), old_days);
-    Deployment::single(&server).compare_before_and_after_rebuild(&mut comparison);
+    RollupNodes::single(&server).compare_before_and_after_rebuild(&mut comparison);
     // The restart empties the caches, which would hide requests to the bucket.
     assert!(server.stop().success());
     server.start_again();
@@ -250,7 +250,7 @@ fn rollups_equal_scans_throughout_the_life_of_a_partition() {
     }
     assert!(reads_bucket(&server, &TestQuery::by_operation(), ReadMethod::Scan));
 
-    let single = Deployment::single(&server);
+    let single = RollupNodes::single(&server);
     single.erase(&workload.old_leak, 2);
     assert_eq!(workload.old_leak.secret.files_in(bucket.path()), Vec::<PathBuf>::new());
     single.compare_before_and_after_rebuild(&mut comparison);
@@ -266,7 +266,7 @@ fn rollups_equal_scans_while_nodes_join_and_fail() {
     let mut workload = Workload::new(3);
     let mut comparison = RandomComparison::new(4, workload.windows());
 
-    let nodes = Deployment::cluster(&cluster);
+    let nodes = RollupNodes::cluster(&cluster);
     nodes.ingest(&mut workload, &mut comparison);
     nodes.erase(&workload.leak, 1);
     nodes.compare_before_and_after_rebuild(&mut comparison);
@@ -275,7 +275,7 @@ fn rollups_equal_scans_while_nodes_join_and_fail() {
     cluster.wait_in_sync();
     comparison.run(&cluster.select[0]);
     cluster.wait_until_rebalanced();
-    Deployment::cluster(&cluster).compare_before_and_after_rebuild(&mut comparison);
+    RollupNodes::cluster(&cluster).compare_before_and_after_rebuild(&mut comparison);
 
     let spans = count_spans(&cluster.select[0]);
     cluster.storage[1].kill();

@@ -1,9 +1,9 @@
 //! Random admin commands for a copy: everything that changes something, except a confirmed takeover.
 
-use super::deployment::Deployment;
 use super::original::{AGES, Original, TENANTS};
 use crate::rng::SimRng;
 use common_model::time::UnixNanos;
+use tests::deployment::Deployment;
 
 /// Returns the arguments of `vtctl`, separated by spaces.
 pub fn random_command(rng: &mut SimRng, original: &Original, copy: &Deployment) -> String {
@@ -11,7 +11,7 @@ pub fn random_command(rng: &mut SimRng, original: &Original, copy: &Deployment) 
     let tenant = rng.choose(&TENANTS);
     let backup = rng.choose(&original.backup_names()).clone();
     let trace = *rng.choose(&original.trace_ids(*tenant));
-    let node = *rng.choose(&[original.deployment.addrs(), copy.addrs()].concat());
+    let node = *rng.choose(&[original.deployment.storage_addrs(), copy.storage_addrs()].concat());
     let rules = original.config.rules_file();
     let name = format!("copy-{}", rng.next());
     let mut commands = vec![
@@ -37,7 +37,7 @@ pub fn random_command(rng: &mut SimRng, original: &Original, copy: &Deployment) 
         format!("reopen {day} --yes"),
         format!("snapshot create {name}"),
     ];
-    if copy.storage.len() > 1 {
+    if copy.storage().len() > 1 {
         commands.extend([
             format!("drain {node} --yes"),
             format!("remove {node} --yes"),

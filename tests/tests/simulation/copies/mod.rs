@@ -8,15 +8,17 @@
 //! [`procedures`] runs the manual's restore procedures against the same original.
 
 mod commands;
-mod deployment;
+mod config;
 mod original;
 mod procedures;
+mod traces;
 
-use self::deployment::{Deployment, Peers, Source, Topology};
+use self::config::{Peers, Source};
 use self::original::{FIRST_BACKUP, Original};
 use crate::rng::SimRng;
 use crate::seeds::run_seeds;
 use std::path::PathBuf;
+use tests::deployment::{Deployment, Topology};
 
 /// Only a `vtsingle` by default. `make test-long` runs more seeds.
 const DEFAULT_SEEDS: u64 = 1;
@@ -39,7 +41,7 @@ fn run(seed: u64) -> String {
         // The original and its restored copies then come from the same backup.
         original.replace_by_restore();
     }
-    let volumes = original.deployment.clone_volumes();
+    let volumes = original.clone_volumes();
     if rng.below(2) == 0 {
         original.back_up("after-cloning");
     }
@@ -51,12 +53,12 @@ fn run(seed: u64) -> String {
     for step in 0..STEPS {
         let (kind, copy) = rng.choose(&copies);
         let command = commands::random_command(&mut rng, &original, copy);
-        let output = copy.vtctl_on(rng.below(copy.storage.len() as u64) as usize, &command);
+        let output = copy.vtctl_on(rng.below(copy.storage().len() as u64) as usize, &command);
         println!("seed {seed}, {kind}: vtctl {command}: {}", output.status);
         assert_ne!(output.status.code(), Some(2), "invalid command: {output:?}");
         accepted_commands += u32::from(output.status.success());
         // A copy may reject these spans, but must not pass them on to the original.
-        let _ = copy.send(0, 0, u128::from(u64::MAX - step));
+        let _ = traces::send_trace(copy, 0, 0, u128::from(u64::MAX - step));
         original.write(0);
         if step == STEPS / 2 {
             original.back_up("beside-copies");
@@ -73,7 +75,11 @@ fn run(seed: u64) -> String {
 
 /// Returns the copies with their descriptions. Those that clash with the original may exit or never become ready.
 fn start_copies(original: &Original, volumes: Vec<PathBuf>, rng: &mut SimRng) -> Vec<(String, Deployment)> {
-    let peer_choices = [Peers::Own, Peers::Unset, Peers::Other(original.deployment.addrs())];
+    let peer_choices = [
+        Peers::Own,
+        Peers::Unset,
+        Peers::Other(original.deployment.storage_addrs()),
+    ];
     let backup = || Source::Backup(FIRST_BACKUP.to_owned());
     let third = match rng.below(3) {
         // An empty node with the original's peers is not a copy: that is how a node is added.

@@ -1,12 +1,15 @@
 //! The original deployment, and the checks that nothing of it has changed.
 
-use super::deployment::{Deployment, Peers, SharedConfig, Source, Topology};
-use crate::lifecycle::wait_until;
+use super::config::{Peers, SharedConfig, Source};
+use super::traces::{send_trace, stored_trace_ids};
 use common_model::time::UnixNanos;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use tests::backup::copy_dir;
+use tests::deployment::{Deployment, Topology};
+use tests::wait::wait_until;
 
 pub const FIRST_BACKUP: &str = "first";
 pub const TENANTS: [u32; 2] = [0, 7];
@@ -61,7 +64,7 @@ impl Original {
     /// Waits until the cold partitions are only in the bucket, in folders that the deployment owns.
     pub fn wait_until_tiered(&self) {
         wait_until("tiering is complete", || {
-            let report = self.deployment.storage[0].get_json("/cluster/bucket");
+            let report = self.deployment.storage()[0].get_json("/cluster/bucket");
             let cold_days = items(&report["days"]).filter(|day| day["on_disks"] == false);
             let owns_all = items(&report["predecessors"]).all(|folder| folder["state"] == "owned");
             let is_complete = cold_days.count() == COLD_PARTITIONS && owns_all && report["moving"].is_null();
@@ -74,7 +77,7 @@ impl Original {
         for tenant in TENANTS {
             self.last_trace_id += 1;
             let id = self.last_trace_id;
-            wait_until("a span is accepted", || self.deployment.send(tenant, age, id));
+            wait_until("a span is accepted", || send_trace(&self.deployment, tenant, age, id));
             self.traces.insert(id, tenant);
         }
     }
@@ -98,6 +101,24 @@ impl Original {
             let is_done = request["state"] == "done" && is_copied;
             is_done.then_some(()).ok_or_else(|| request.to_string())
         });
+    }
+
+    /// Stops the storage nodes, copies their data directories, and starts them again.
+    pub fn clone_volumes(&mut self) -> Vec<PathBuf> {
+        self.deployment.stop_storage();
+        let mut volumes = Vec::new();
+        for (index, node) in self.deployment.storage().iter().enumerate() {
+            let volume = self.config.path(format!("volume-{index}"));
+            copy_dir(node.data_dir(), &volume);
+            volumes.push(volume);
+        }
+        std::thread::scope(|scope| {
+            for node in &mut self.deployment.nodes.storage {
+                scope.spawn(|| node.start_again());
+            }
+        });
+        self.deployment.wait_until_ready();
+        volumes
     }
 
     /// Loses the deployment, and continues with a restore that takes over from it.
@@ -134,7 +155,7 @@ impl Original {
 
     /// The members, and the names under which the deployment writes to object storage.
     fn identity(&self) -> Value {
-        let node = &self.deployment.storage[0];
+        let node = &self.deployment.storage()[0];
         let members = match self.config.topology {
             Topology::Single => Value::Null,
             Topology::Cluster => items(&node.get_json("/cluster/members")["members"])
@@ -149,7 +170,7 @@ impl Original {
     }
 
     pub fn check(&self, baseline: &Baseline) {
-        for node in &self.deployment.storage {
+        for node in self.deployment.storage() {
             assert!(!node.has_exited(), "a node of the original has exited");
         }
         assert_eq!(self.identity(), baseline.identity);
@@ -187,7 +208,7 @@ fn assert_has_traces(deployment: &Deployment, traces: &Traces, description: &str
     for tenant in TENANTS {
         let expected = ids_of_tenant(traces, tenant);
         assert_eq!(
-            deployment.trace_ids(tenant),
+            stored_trace_ids(deployment, tenant),
             expected,
             "tenant {tenant} of {description}"
         );

@@ -1,8 +1,9 @@
 //! Runs the two procedures of `docs/operate/restore.md` as written.
 
-use super::deployment::{Deployment, SharedConfig, Topology};
+use super::config::SharedConfig;
 use super::original::{FIRST_BACKUP, Original};
 use std::fs;
+use tests::deployment::{Deployment, Topology};
 use tests::documents::{ManualPage, OperatorShell};
 
 const PAGE: &str = "operate/restore.md";
@@ -36,7 +37,7 @@ fn run_commands(deployment: &Deployment, heading: &str) -> String {
     let commands = ManualPage::open(PAGE).commands(heading).concat();
     // A dry run exits with status 1.
     let commands = commands.replace("# dry run", "|| [ $? = 1 ]");
-    let shell = OperatorShell::for_node(deployment.storage[0].http_addr());
+    let shell = OperatorShell::for_node(deployment.storage()[0].http_addr());
     shell.run(&format!("SELECT={}\n{commands}", deployment.select().http_addr()))
 }
 

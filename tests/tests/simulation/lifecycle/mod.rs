@@ -14,14 +14,13 @@
 
 mod api;
 mod bucket;
-mod deployment;
+mod faults;
 mod oracle;
 mod plan;
 mod recovery;
 mod scenario;
 mod traces;
 
-pub use self::deployment::wait_until;
 use crate::seeds::run_seeds;
 
 /// Number of seeds by default. `make test-long` runs more.

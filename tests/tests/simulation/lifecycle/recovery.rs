@@ -1,7 +1,7 @@
 //! Backup, loss of the cluster, restore and takeover of the bucket folder, and what the oracle expects across them.
 
 use super::api::ApiClient;
-use super::deployment::{Deployment, TieringFlags, wait_until};
+use super::faults::{FaultyCluster, TieringFlags};
 use super::oracle::{Oracle, RemovalProgress, WriteOutcome};
 use super::scenario::{OpenErasure, Scenario};
 use super::traces::{SPANS, Trace};
@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use tests::backup::copy_dir;
 use tests::vtctl::vtctl;
+use tests::wait::wait_until;
 
 pub struct Backup {
     /// A copy of each member's snapshot
@@ -33,9 +34,9 @@ pub struct PendingAdoption {
 }
 
 /// `/cluster/bucket` of every storage node. A follower may lag behind the others.
-fn bucket_reports(deployment: &Deployment) -> Vec<Value> {
+fn bucket_reports(cluster: &FaultyCluster) -> Vec<Value> {
     wait_until("all nodes report on the bucket", || {
-        let nodes = deployment.running_nodes().into_iter();
+        let nodes = cluster.running_nodes().into_iter();
         nodes
             .map(|node| ApiClient::new(node).get_json("/cluster/bucket"))
             .collect()
@@ -49,8 +50,8 @@ fn days_in(reports: &[Value], filter: impl Fn(&Value) -> bool) -> BTreeSet<Date>
 }
 
 /// Runs `vtctl snapshot create`, and copies the snapshots of the members.
-fn create_snapshots(deployment: &Deployment, name: &str) -> Result<Vec<PathBuf>, String> {
-    let nodes = deployment.running_nodes();
+fn create_snapshots(cluster: &FaultyCluster, name: &str) -> Result<Vec<PathBuf>, String> {
+    let nodes = cluster.running_nodes();
     let addr = nodes[0].http_addr().to_string();
     let created = vtctl(&["snapshot", "create", name, "--addr", &addr], &[]);
     if !created.status.success() {
@@ -61,7 +62,7 @@ fn create_snapshots(deployment: &Deployment, name: &str) -> Result<Vec<PathBuf>,
         let snapshot = node.data_dir().join("snapshots").join(name);
         // A node that is still joining has none.
         if snapshot.exists() {
-            let target = deployment.folder().join(format!("{name}-{}", copies.len()));
+            let target = cluster.folder().join(format!("{name}-{}", copies.len()));
             copy_dir(&snapshot, &target);
             copies.push(target);
         }
@@ -72,14 +73,14 @@ fn create_snapshots(deployment: &Deployment, name: &str) -> Result<Vec<PathBuf>,
 impl Backup {
     /// A backup needs all members, but it does not wait for hints, rebalancing, an election or the bucket.
     pub fn take(scenario: &mut Scenario) -> Self {
-        scenario.deployment.start_down_node();
-        let before = bucket_reports(&scenario.deployment);
+        scenario.cluster.start_down_node();
+        let before = bucket_reports(&scenario.cluster);
         let mut attempts = 0;
         let snapshots = wait_until("a backup succeeds", || {
             attempts += 1;
-            create_snapshots(&scenario.deployment, &format!("backup{attempts}"))
+            create_snapshots(&scenario.cluster, &format!("backup{attempts}"))
         });
-        let after = bucket_reports(&scenario.deployment);
+        let after = bucket_reports(&scenario.cluster);
         let backup = Self {
             snapshots,
             oracle: scenario.oracle.clone(),
@@ -99,15 +100,15 @@ impl Backup {
     /// Loses the cluster, restores it, and waits until it reads everything that its predecessor left in the bucket.
     /// Returns the adoption instead if the cluster reports that it needs the takeover.
     pub fn restore(self, scenario: &mut Scenario) -> Option<PendingAdoption> {
-        scenario.deployment.kill_storage_nodes();
-        let folder = scenario.deployment.bucket.owner();
-        let recorded_days = scenario.deployment.bucket.recorded_days();
+        scenario.cluster.kill_storage_nodes();
+        let folder = scenario.cluster.bucket.owner();
+        let recorded_days = scenario.cluster.bucket.recorded_days();
         let flags = TieringFlags {
             after_days: scenario.oracle.policy.after_days,
             adopt: folder.clone().filter(|_| !self.knows_folder),
         };
         scenario.log(format!("  {} partitions in the bucket, {flags:?}", recorded_days.len()));
-        scenario.deployment.restore(&self.snapshots, &flags);
+        scenario.cluster.restore(&self.snapshots, &flags);
 
         let at_loss = scenario.oracle.clone();
         scenario.oracle = self.expectations_after_restore(&at_loss);
@@ -126,7 +127,7 @@ impl Backup {
             recorded_days,
         };
         if folder.is_some()
-            && let Some(warning) = wait_for_adoption(&scenario.deployment)
+            && let Some(warning) = wait_for_adoption(&scenario.cluster)
         {
             scenario.log(format!("  {warning}"));
             return Some(adoption);
@@ -196,9 +197,9 @@ impl PendingAdoption {
 
 /// Waits until all partitions are adopted, or returns the warning that names the takeover as the way to continue. An
 /// adoption that stalls for any other reason fails the test.
-fn wait_for_adoption(deployment: &Deployment) -> Option<String> {
+fn wait_for_adoption(cluster: &FaultyCluster) -> Option<String> {
     wait_until("the adoption ends or needs the takeover", || {
-        let reports = bucket_reports(deployment);
+        let reports = bucket_reports(cluster);
         if all_predecessors(&reports, |folder| folder["days_to_adopt"] == 0) {
             return Ok(None);
         }
@@ -229,16 +230,13 @@ fn all_predecessors(reports: &[Value], condition: impl Fn(&Value) -> bool) -> bo
 pub fn take_over(scenario: &mut Scenario) {
     scenario.request("the takeover is accepted", |scenario| {
         let body = json!({ "dry_run": false });
-        scenario
-            .deployment
-            .storage()
-            .post_json("/cluster/bucket/take-over", &body)
+        scenario.cluster.storage().post_json("/cluster/bucket/take-over", &body)
     });
-    let reports = bucket_reports(&scenario.deployment);
+    let reports = bucket_reports(&scenario.cluster);
     // The lost cluster may not have reached the bucket.
     if reports.iter().any(|report| !report["predecessors"][0].is_null()) {
         wait_until("the predecessor's folder is owned", || {
-            let reports = bucket_reports(&scenario.deployment);
+            let reports = bucket_reports(&scenario.cluster);
             if all_predecessors(&reports, |folder| folder["state"] == "owned") {
                 Ok(())
             } else {

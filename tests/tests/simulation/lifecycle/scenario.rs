@@ -1,7 +1,7 @@
 //! Runs the steps of one seed, and checks the cluster against the oracle after each of them.
 
 use super::api::ApiClient;
-use super::deployment::{Deployment, TieringFlags, wait_until};
+use super::faults::{FaultyCluster, TieringFlags};
 use super::oracle::{Oracle, RemovalProgress, TraceState, WriteOutcome};
 use super::plan::{AGES, INITIAL_DAYS, ScenarioPlan, Step, TENANTS, all_users};
 use super::recovery::{Backup, PendingAdoption, take_over};
@@ -11,6 +11,7 @@ use common_model::date::Date;
 use common_model::time::UnixNanos;
 use serde_json::{Value, json};
 use std::time::Instant;
+use tests::wait::wait_until;
 
 /// Number of attempts of an admin request under the current faults, before the faults are healed.
 const ATTEMPTS_UNDER_FAULTS: usize = 3;
@@ -44,7 +45,7 @@ struct Statistics {
 }
 
 pub struct Scenario {
-    pub deployment: Deployment,
+    pub cluster: FaultyCluster,
     pub oracle: Oracle,
     pub open_erasures: Vec<OpenErasure>,
     one_in: u32,
@@ -76,8 +77,8 @@ pub fn run(seed: u64) -> String {
             }
             Step::Erase { tenant, user } => scenario.erase(tenant, user, format!("step {number}")),
             Step::ShortenRetention { tenant, days } => scenario.shorten_retention(tenant, days),
-            Step::Fault(fault) => scenario.deployment.inject(fault),
-            Step::Heal => scenario.deployment.heal(),
+            Step::Fault(fault) => scenario.cluster.inject(fault),
+            Step::Heal => scenario.cluster.heal(),
             Step::Pause(duration) => std::thread::sleep(duration),
             Step::Settle => scenario.settle(),
             Step::Backup => backup = Some(Backup::take(&mut scenario)),
@@ -117,14 +118,14 @@ impl Scenario {
         // The day is read before the cluster starts, so that the cluster never counts ages from an earlier one.
         let oracle = Oracle::new(today(), plan.one_in, after_days);
         let adopt = None;
-        let deployment = Deployment::start(plan.slots, &TieringFlags { after_days, adopt });
+        let cluster = FaultyCluster::start(plan.slots, &TieringFlags { after_days, adopt });
         wait_until("the cluster has agreed on the day", || {
-            let settings = deployment.storage().get_json("/cluster/settings")?;
+            let settings = cluster.storage().get_json("/cluster/settings")?;
             settings["today"].as_str().map(drop).ok_or(settings.to_string())
         });
         let lines = Vec::new();
         Self {
-            deployment,
+            cluster,
             oracle,
             open_erasures: Vec::new(),
             one_in: plan.one_in,
@@ -151,9 +152,9 @@ impl Scenario {
             attempts += 1;
             if attempts == ATTEMPTS_UNDER_FAULTS + 1 {
                 self.log("heals all faults for the request".to_owned());
-                self.deployment.heal();
+                self.cluster.heal();
             }
-            self.deployment.assert_no_crash();
+            self.cluster.assert_no_crash();
             attempt(self)
         });
     }
@@ -186,7 +187,7 @@ impl Scenario {
     /// A failed export is not retried: a retry after a change of placement may be stored twice, and the oracle allows
     /// no duplicate.
     fn export(&mut self, tenant: u32, traces: Vec<Trace>) {
-        let outcome = self.deployment.insert(tenant).export(&export_request(&traces));
+        let outcome = self.cluster.insert(tenant).export(&export_request(&traces));
         self.oracle.advance(today());
         let may_reject = traces.iter().any(|trace| self.oracle.may_reject(tenant, trace.day));
         let write = match outcome {
@@ -204,7 +205,7 @@ impl Scenario {
 
     fn flush(&mut self, node: usize) {
         self.request("a node flushes", |scenario| {
-            let nodes = scenario.deployment.running_nodes();
+            let nodes = scenario.cluster.running_nodes();
             ApiClient::new(nodes[node % nodes.len()]).post_json("/internal/force_flush", &json!({}))
         });
     }
@@ -213,7 +214,7 @@ impl Scenario {
         self.oracle.policy.full_days = Some(full_days);
         let body = json!({ "rules": retention_rules(full_days, self.one_in), "force": true });
         self.request("the retention rules are set", |scenario| {
-            scenario.deployment.select(0).post_json("/select/retention/set", &body)
+            scenario.cluster.select(0).post_json("/select/retention/set", &body)
         });
     }
 
@@ -223,7 +224,7 @@ impl Scenario {
             adopt: None,
         };
         self.oracle.policy.after_days = flags.after_days;
-        self.deployment.reconfigure(&flags, rolling);
+        self.cluster.reconfigure(&flags, rolling);
     }
 
     fn shorten_retention(&mut self, tenant: Option<u32>, days: u32) {
@@ -237,13 +238,13 @@ impl Scenario {
             None => ("/cluster/settings", json!({ "retention": retention })),
         };
         self.request("the retention is set", |scenario| {
-            scenario.deployment.storage().post_json(path, &body)
+            scenario.cluster.storage().post_json(path, &body)
         });
     }
 
     fn erase(&mut self, tenant: u32, user: u32, reason: String) {
         let erasure = OpenErasure { tenant, user, reason };
-        if self.deployment.bucket.find_marker(&self.traces_in(&erasure)).is_some() {
+        if self.cluster.bucket.find_marker(&self.traces_in(&erasure)).is_some() {
             self.statistics.erasures_in_bucket += 1;
         }
         self.request("the erasure is accepted", |scenario| scenario.try_to_erase(&erasure));
@@ -253,7 +254,7 @@ impl Scenario {
         let OpenErasure { tenant, user, reason } = erasure;
         // An earlier attempt may have succeeded although its request failed.
         if self.erasure_records(erasure)?.is_empty() {
-            let select = self.deployment.select(*tenant);
+            let select = self.cluster.select(*tenant);
             let filter = user_filter(*user);
             let mut form = vec![("what", "traces"), ("query", &filter), ("reason", reason)];
             let response = select.post_form("/select/erase/count", &form)?;
@@ -281,7 +282,7 @@ impl Scenario {
     }
 
     fn erasure_records(&self, erasure: &OpenErasure) -> Result<Vec<Value>, String> {
-        let listing = self.deployment.select(erasure.tenant).get_json("/select/erase")?;
+        let listing = self.cluster.select(erasure.tenant).get_json("/select/erase")?;
         let records = listing["orders"].as_array().expect("a list of erasures").iter();
         Ok(records
             .filter(|record| record["reason"] == erasure.reason)
@@ -309,7 +310,7 @@ impl Scenario {
                 self.open_erasures.push(erasure);
                 continue;
             }
-            if let Some((object, trace)) = self.deployment.bucket.find_marker(&self.traces_in(&erasure)) {
+            if let Some((object, trace)) = self.cluster.bucket.find_marker(&self.traces_in(&erasure)) {
                 let trace = self.oracle.describe(&self.oracle.traces[&trace.id]);
                 panic!("{erasure:?} is done, but {} holds {trace}", object.display());
             }
@@ -323,7 +324,7 @@ impl Scenario {
 
     /// Checks one tenant, if it gets complete results under the current faults.
     pub fn spot_check(&mut self) {
-        self.deployment.assert_no_crash();
+        self.cluster.assert_no_crash();
         let _open_erasures_are_allowed = self.poll_erasures();
         let tenant = *self.check_rng.choose(&TENANTS);
         if self.check(tenant).is_err() {
@@ -334,7 +335,7 @@ impl Scenario {
     /// Checks all spans of a tenant, their count, and some traces by id. Panics if a complete result is wrong, and
     /// fails if a result is not complete.
     pub fn check(&mut self, tenant: u32) -> Result<(), String> {
-        let select = self.deployment.select(tenant);
+        let select = self.cluster.select(tenant);
         let found = select.all_spans()?;
         self.oracle.advance(today());
         if let Err(violation) = self.oracle.check_tenant(tenant, &found) {
@@ -371,11 +372,11 @@ impl Scenario {
     }
 
     fn settle(&mut self) {
-        self.deployment.heal();
-        self.deployment.wait_in_sync();
+        self.cluster.heal();
+        self.cluster.wait_in_sync();
         wait_until("all erasures are done", || self.poll_erasures());
         wait_until("all due partitions are in the bucket", || {
-            for node in self.deployment.running_nodes() {
+            for node in self.cluster.running_nodes() {
                 let report = ApiClient::new(node).get_json("/cluster/bucket")?;
                 if self.oracle.policy.after_days.is_some() && report["days_waiting"] != 0 {
                     return Err(report.to_string());
@@ -387,7 +388,7 @@ impl Scenario {
         let settled = self.oracle.settled();
         for tenant in TENANTS {
             wait_until("downsampling and retention have taken effect", || {
-                let found = self.deployment.select(tenant).all_spans()?;
+                let found = self.cluster.select(tenant).all_spans()?;
                 self.oracle.advance(today());
                 if let Err(violation) = self.oracle.check_tenant(tenant, &found) {
                     panic!("the spans of tenant {tenant}: {violation}");
@@ -408,7 +409,7 @@ impl Scenario {
         let removed = self.oracle.traces.values().filter(is_removed);
         let removed: Vec<&Trace> = removed.map(|state| &state.trace).collect();
         wait_until("the bucket holds no removed trace", || {
-            let Some((object, trace)) = self.deployment.bucket.find_marker(&removed) else {
+            let Some((object, trace)) = self.cluster.bucket.find_marker(&removed) else {
                 return Ok(());
             };
             let trace = self.oracle.describe(&self.oracle.traces[&trace.id]);

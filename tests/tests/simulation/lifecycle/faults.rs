@@ -5,12 +5,11 @@ use super::bucket::BucketFolder;
 use super::plan::{Fault, INITIAL_DAYS};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
-use tempfile::TempDir;
-use tests::cluster::{Cluster, ClusterLayout};
-use tests::process::{Server, TEST_TIMEOUT};
-
-const POLL_INTERVAL: Duration = Duration::from_millis(300);
+use std::sync::Arc;
+use tests::cluster::ClusterLayout;
+use tests::deployment::Deployment;
+use tests::process::Server;
+use tests::wait::wait_until;
 
 /// Short periods, and no rate limit on rebalancing.
 const STORAGE_FLAGS: [&str; 5] = [
@@ -21,21 +20,6 @@ const STORAGE_FLAGS: [&str; 5] = [
     "--cluster.restoreShare=0",
 ];
 
-/// Repeats an attempt until it succeeds.
-pub fn wait_until<T>(description: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
-    let deadline = Instant::now() + TEST_TIMEOUT;
-    loop {
-        match attempt() {
-            Ok(value) => return value,
-            Err(error) => assert!(
-                Instant::now() < deadline,
-                "timed out waiting until {description}: {error}"
-            ),
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    }
-}
-
 /// The flags that change during a run. All storage nodes read them from one file when they start.
 #[derive(Clone, Debug)]
 pub struct TieringFlags {
@@ -44,14 +28,13 @@ pub struct TieringFlags {
     pub adopt: Option<String>,
 }
 
-pub struct Deployment {
-    pub cluster: Cluster,
+/// A deployment and its active faults.
+pub struct FaultyCluster {
+    deployment: Deployment,
     pub bucket: BucketFolder,
     layout: ClusterLayout,
     /// Index of the storage node that is down. At most one is down at a time.
     down: Option<usize>,
-    /// Declared last, so that it is dropped after the processes.
-    folder: TempDir,
 }
 
 fn config_file(folder: &Path) -> PathBuf {
@@ -70,7 +53,7 @@ fn write_config(folder: &Path, bucket: &BucketFolder, flags: &TieringFlags) {
     fs::write(config_file(folder), lines.join("\n")).unwrap();
 }
 
-impl Deployment {
+impl FaultyCluster {
     pub fn start(slots: u16, flags: &TieringFlags) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let bucket = BucketFolder::create(folder.path());
@@ -83,28 +66,27 @@ impl Deployment {
             flags.push("--auth.operatorTokenOptional".to_owned());
         }
         Self {
-            cluster: layout.clone().start(),
+            deployment: Deployment::cluster(layout.clone().start(), Arc::new(folder)),
             bucket,
             layout,
             down: None,
-            folder,
         }
     }
 
     pub fn folder(&self) -> &Path {
-        self.folder.path()
+        self.deployment.root()
     }
 
     pub fn insert(&self, tenant: u32) -> ApiClient {
-        ApiClient::for_tenant(&self.cluster.insert[0], tenant)
+        ApiClient::for_tenant(self.deployment.insert(), tenant)
     }
 
     pub fn select(&self, tenant: u32) -> ApiClient {
-        ApiClient::for_tenant(&self.cluster.select[0], tenant)
+        ApiClient::for_tenant(self.deployment.select(), tenant)
     }
 
     pub fn running_nodes(&self) -> Vec<&Server> {
-        let nodes = self.cluster.storage.iter().enumerate();
+        let nodes = self.deployment.nodes.storage.iter().enumerate();
         let running = nodes.filter(|(index, _)| Some(*index) != self.down);
         running.map(|(_, node)| node).collect()
     }
@@ -115,27 +97,27 @@ impl Deployment {
     }
 
     pub fn assert_no_crash(&self) {
-        let stateless_nodes = self.cluster.insert.iter().chain(&self.cluster.select);
+        let stateless_nodes = self.deployment.nodes.insert.iter().chain(&self.deployment.nodes.select);
         for node in self.running_nodes().into_iter().chain(stateless_nodes) {
             assert!(!node.has_exited(), "{} has exited unexpectedly", node.http_addr());
         }
     }
 
     pub fn inject(&mut self, fault: Fault) {
-        let nodes = self.cluster.storage.len();
+        let nodes = self.deployment.storage().len();
         match fault {
             Fault::BucketOutage => self.bucket.set_down(true),
             Fault::Kill { node } => self.kill(node % nodes),
-            Fault::KillLeader => self.kill(self.cluster.wait_for_leader()),
+            Fault::KillLeader => self.kill(self.deployment.nodes.wait_for_leader()),
             Fault::Restart { node } => {
                 self.heal();
-                self.restart(node % nodes);
+                self.deployment.restart_node(node % nodes, &[]);
             }
             Fault::ReplaceDisk { node } => {
                 self.heal();
                 // Otherwise the disk may hold the only replica of a span.
                 self.wait_in_sync();
-                let node = &mut self.cluster.storage[node % nodes];
+                let node = &mut self.deployment.nodes.storage[node % nodes];
                 node.kill();
                 node.wipe_disk();
                 // A restored node still has `--storage.restoreFrom`, and so goes back to its snapshot.
@@ -143,7 +125,7 @@ impl Deployment {
             }
             Fault::Join => {
                 self.heal();
-                self.cluster.join(&self.layout);
+                self.deployment.nodes.join(&self.layout);
             }
         }
     }
@@ -152,14 +134,8 @@ impl Deployment {
         if self.down.is_some() {
             self.heal();
         }
-        self.cluster.storage[node].kill();
+        self.deployment.nodes.storage[node].kill();
         self.down = Some(node);
-    }
-
-    fn restart(&mut self, node: usize) {
-        let node = &mut self.cluster.storage[node];
-        assert!(node.stop().success(), "the node did not shut down cleanly");
-        node.start_again();
     }
 
     pub fn heal(&mut self) {
@@ -173,7 +149,7 @@ impl Deployment {
         if let Some(node) = self.down.take() {
             let was_down = self.bucket.is_down();
             self.bucket.set_down(false);
-            self.cluster.storage[node].start_again();
+            self.deployment.nodes.storage[node].start_again();
             self.bucket.set_down(was_down);
         }
     }
@@ -190,34 +166,34 @@ impl Deployment {
     }
 
     pub fn reconfigure(&mut self, flags: &TieringFlags, rolling: bool) {
-        write_config(self.folder.path(), &self.bucket, flags);
+        write_config(self.deployment.root(), &self.bucket, flags);
         self.bucket.set_down(false);
         if rolling {
             let restarted = self.down;
             self.start_down_node();
-            for node in (0..self.cluster.storage.len()).filter(|node| Some(*node) != restarted) {
-                self.restart(node);
+            for node in (0..self.deployment.storage().len()).filter(|node| Some(*node) != restarted) {
+                self.deployment.restart_node(node, &[]);
             }
         } else {
             self.kill_storage_nodes();
-            self.cluster.storage.iter_mut().for_each(Server::start_again);
+            self.deployment.nodes.storage.iter_mut().for_each(Server::start_again);
         }
     }
 
     pub fn kill_storage_nodes(&mut self) {
-        self.cluster.storage.iter_mut().for_each(Server::kill);
+        self.deployment.kill_storage();
         self.down = None;
     }
 
     /// Replaces all processes by a cluster that starts from snapshots, at new addresses.
     pub fn restore(&mut self, snapshots: &[PathBuf], flags: &TieringFlags) {
-        write_config(self.folder.path(), &self.bucket, flags);
+        write_config(self.deployment.root(), &self.bucket, flags);
         self.bucket.set_down(false);
         let layout = ClusterLayout {
             storage: snapshots.len(),
             restore_from: snapshots.to_vec(),
             ..self.layout.clone()
         };
-        self.cluster = layout.start();
+        self.deployment.nodes = layout.start();
     }
 }
