@@ -30,8 +30,12 @@ pub(super) enum MemberFailure {
     Late,
     #[error("it rejected the credentials (status 401); check the token or password")]
     Unauthenticated,
-    #[error("its credentials lack the {0} permission, or access to this tenant (status 403)")]
-    MissingPermission(&'static str),
+    #[error("its credentials lack the federate permission, or access to this tenant (status 403)")]
+    FederationDenied,
+    #[error(
+        "its credentials need the erase permission in this tenant, or its admin token if it has no users (status 403)"
+    )]
+    ErasureDenied,
     #[error("it runs an older release than 0.6.0, or its URL has a wrong path")]
     NoFederation,
     #[error("it runs a release that does not support this query; upgrade it")]
@@ -79,8 +83,8 @@ impl MemberFailure {
             // A node that lacks the route demands the permission of the parent path, or that of unknown paths.
             403 if code == Some(ErrorCode::PermissionDenied) => Self::NoFederation,
             403 if code == Some(ErrorCode::AdminPermissionRequired) => Self::WrongComponent(status),
-            403 if code == Some(ErrorCode::ErasurePlanDenied) => Self::MissingPermission("erase"),
-            403 if code == Some(ErrorCode::FederatePermissionRequired) => Self::MissingPermission("federate"),
+            403 if code == Some(ErrorCode::ErasurePlanDenied) => Self::ErasureDenied,
+            403 if code == Some(ErrorCode::FederatePermissionRequired) => Self::FederationDenied,
             404 | 405 => match is_query_node(client).await {
                 Some(true) => Self::NoFederation,
                 _ => Self::WrongComponent(status),

@@ -252,11 +252,8 @@ async fn a_rejected_query_is_explained_and_does_not_affect_later_ones() {
         (respond(200, "<html>"), MemberFailure::WrongContent),
         (respond(302, ""), MemberFailure::Redirect(302)),
         (respond(401, ""), MemberFailure::Unauthenticated),
-        (
-            deny("federate_permission_required"),
-            MemberFailure::MissingPermission("federate"),
-        ),
-        (deny("erasure_plan_denied"), MemberFailure::MissingPermission("erase")),
+        (deny("federate_permission_required"), MemberFailure::FederationDenied),
+        (deny("erasure_plan_denied"), MemberFailure::ErasureDenied),
         (deny("admin_permission_required"), MemberFailure::WrongComponent(403)),
         (deny("permission_denied"), MemberFailure::NoFederation),
         // Release 0.4.0 sends no codes.

@@ -64,9 +64,9 @@ const LOCAL_PATHS = /^(archive|federation|retention|usage|ui\/status)\b/;
 
 /** The tenant headers. The tenants always come from the URL, never from an earlier choice. @returns {Record<string, string>} */
 export function tenantHeaders(tenants = selectedTenants()) {
-  if (tenants.length > 1) return { AccountID: tenants.join('|') };
-  const [account, project = '0'] = (tenants[0] ?? '').split(':');
-  return account ? { AccountID: account, ProjectID: project } : {};
+  if (!tenants[0]) return {};
+  const list = (/** @type {number} */ part) => tenants.map((id) => id.split(':')[part] ?? '0').join('|');
+  return { AccountID: list(0), ProjectID: list(1) };
 }
 
 /**

@@ -8,6 +8,7 @@ use std::borrow::Cow;
 
 pub const ACCOUNT_HEADER: &str = "accountid";
 pub const PROJECT_HEADER: &str = "projectid";
+const ID_HEADERS: [&str; 2] = [ACCOUNT_HEADER, PROJECT_HEADER];
 const NAME_HEADERS: [&str; 2] = ["x-scope-orgid", "x-tenant"];
 /// The same headers in their conventional spelling, for error messages.
 const NAME_HEADER_LABELS: [&str; 2] = ["X-Scope-OrgID", "x-tenant"];
@@ -29,15 +30,15 @@ pub enum TenantError {
     Conflicting,
     #[error("a request may list at most {MAX_LISTED_IDS} tenants by id")]
     TooManyIds,
-    #[error("a list in header AccountID must have only tenant ids, as in 1:0|2:0")]
-    InvalidIdList,
+    #[error("the lists in the headers AccountID and ProjectID must have the same length")]
+    UnequalLists,
 }
 
 /// A request extension: the request lists several tenants, but reads only one. Its response must say so.
 #[derive(Clone, Copy, Debug)]
 pub struct IgnoredTenantList;
 
-/// The meaning of a header such as `X-Scope-OrgID: a|b` or `AccountID: 1:0|2:0`.
+/// The meaning of a header such as `X-Scope-OrgID: a|b` or `AccountID: 1|2`.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) enum TenantList {
     Absent,
@@ -45,6 +46,18 @@ pub(crate) enum TenantList {
     Ignored,
     /// Distinct, in the order of the header.
     Tenants(Vec<TenantId>),
+}
+
+impl FromIterator<TenantId> for TenantList {
+    fn from_iter<I: IntoIterator<Item = TenantId>>(tenants: I) -> Self {
+        let mut distinct = Vec::new();
+        for tenant in tenants {
+            if !distinct.contains(&tenant) {
+                distinct.push(tenant);
+            }
+        }
+        Self::Tenants(distinct)
+    }
 }
 
 /// Returns the first value of `header` that lists tenants.
@@ -64,22 +77,42 @@ pub(crate) fn parse_tenant_list(
     headers: &HeaderMap,
     tenants: Option<&TenantRegistry>,
 ) -> Result<TenantList, TenantError> {
-    let list = match find_list(headers, ACCOUNT_HEADER) {
-        Some(ids) => parse_id_list(&ids)?,
-        None => parse_name_list(headers, tenants)?,
+    let (list, own_headers) = if ID_HEADERS.iter().any(|header| find_list(headers, header).is_some()) {
+        let present = ID_HEADERS.iter().filter(|header| headers.contains_key(**header));
+        (parse_id_list(headers)?, present.count())
+    } else {
+        (parse_name_list(headers, tenants)?, 1)
     };
     let values = TENANT_HEADERS.iter().flat_map(|header| headers.get_all(*header));
-    if matches!(list, TenantList::Tenants(_)) && values.count() > 1 {
+    if matches!(list, TenantList::Tenants(_)) && values.count() > own_headers {
         return Err(TenantError::Conflicting);
     }
     Ok(list)
 }
 
-fn parse_id_list(list: &str) -> Result<TenantList, TenantError> {
-    if list.split('|').count() > MAX_LISTED_IDS {
+/// Pairs accounts and projects by position. A single number applies to all tenants.
+fn parse_id_list(headers: &HeaderMap) -> Result<TenantList, TenantError> {
+    let accounts = parse_numbers(headers, ACCOUNT_HEADER).ok_or(TenantError::NotANumber("AccountID"))?;
+    let projects = parse_numbers(headers, PROJECT_HEADER).ok_or(TenantError::NotANumber("ProjectID"))?;
+    let count = accounts.len().max(projects.len());
+    if count > MAX_LISTED_IDS {
         return Err(TenantError::TooManyIds);
     }
-    resolve_entries(list, |id| id.parse().ok()).ok_or(TenantError::InvalidIdList)
+    if accounts.len() > 1 && projects.len() > 1 && accounts.len() != projects.len() {
+        return Err(TenantError::UnequalLists);
+    }
+    let pairs = accounts.iter().cycle().zip(projects.iter().cycle()).take(count);
+    Ok(pairs
+        .map(|(account, project)| TenantId::new(*account, *project))
+        .collect())
+}
+
+fn parse_numbers(headers: &HeaderMap, header: &str) -> Option<Vec<u32>> {
+    let Some(value) = headers.get(header).filter(|value| !value.is_empty()) else {
+        return Some(vec![0]);
+    };
+    let entries = value.to_str().ok()?.split('|');
+    entries.map(|entry| entry.trim().parse().ok()).collect()
 }
 
 fn parse_name_list(headers: &HeaderMap, tenants: Option<&TenantRegistry>) -> Result<TenantList, TenantError> {
@@ -95,19 +128,9 @@ fn parse_name_list(headers: &HeaderMap, tenants: Option<&TenantRegistry>) -> Res
     if tenants.by_name(list.trim()).is_some() {
         return Ok(TenantList::Absent);
     }
-    resolve_entries(&list, |name| tenants.by_name(name)).ok_or(TenantError::UnknownName(label))
-}
-
-/// Returns `None` if `resolve` does so for any entry.
-fn resolve_entries(list: &str, resolve: impl Fn(&str) -> Option<TenantId>) -> Option<TenantList> {
-    let mut found = Vec::new();
-    for entry in list.split('|') {
-        let tenant = resolve(entry.trim())?;
-        if !found.contains(&tenant) {
-            found.push(tenant);
-        }
-    }
-    Some(TenantList::Tenants(found))
+    list.split('|')
+        .map(|name| tenants.by_name(name.trim()).ok_or(TenantError::UnknownName(label)))
+        .collect()
 }
 
 /// Returns the tenant in the numeric headers. A missing or empty number defaults to 0.
@@ -263,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_numeric_header_lists_ids() {
+    fn each_header_lists_only_its_own_part_of_an_id() {
         let tenants: TenantRegistry = "[[tenant]]\nid = \"1:0\"\nnames = [\"a\"]".parse().unwrap();
         let as_names = headers(&[("x-scope-orgid", "1:0|2:0")]);
         assert_eq!(parse_tenant_list(&as_names, None), Ok(TenantList::Ignored));
@@ -271,19 +294,29 @@ mod tests {
         assert_eq!(parse_tenant_list(&as_names, Some(&tenants)), Err(unknown));
 
         let parse = |pairs: &[(&'static str, &'static str)]| parse_tenant_list(&headers(pairs), Some(&tenants));
-        let both = vec![TenantId::new(1, 0), TenantId::new(2, 3)];
-        assert_eq!(parse(&[(ACCOUNT_HEADER, "1|2:3|1:0")]), Ok(TenantList::Tenants(both)));
-        for invalid in ["1|a", "1|"] {
-            assert_eq!(parse(&[(ACCOUNT_HEADER, invalid)]), Err(TenantError::InvalidIdList));
+        for (accounts, projects, expected) in [
+            ("1|2|1", "", Ok([(1, 0), (2, 0)])),
+            ("1|2", "0|3", Ok([(1, 0), (2, 3)])),
+            ("5", "0|3", Ok([(5, 0), (5, 3)])),
+            ("1|2|3", "0|3", Err(TenantError::UnequalLists)),
+            ("1:7|2:7", "", Err(TenantError::NotANumber("AccountID"))),
+            ("1", "1|", Err(TenantError::NotANumber("ProjectID"))),
+        ] {
+            let expected = expected
+                .map(|ids| TenantList::Tenants(ids.map(|(account, project)| TenantId::new(account, project)).into()));
+            assert_eq!(
+                parse(&[(ACCOUNT_HEADER, accounts), (PROJECT_HEADER, projects)]),
+                expected
+            );
         }
-        for other in [(ACCOUNT_HEADER, "1"), (PROJECT_HEADER, "0"), ("x-tenant", "a")] {
+        for other in [(ACCOUNT_HEADER, "1"), ("x-tenant", "a")] {
             assert_eq!(parse(&[(ACCOUNT_HEADER, "1|2"), other]), Err(TenantError::Conflicting));
         }
     }
 
     #[test]
     fn a_list_has_a_limited_number_of_ids() {
-        let list = HeaderValue::try_from(["1:0"; MAX_LISTED_IDS + 1].join("|")).unwrap();
+        let list = HeaderValue::try_from(["1"; MAX_LISTED_IDS + 1].join("|")).unwrap();
         let headers = HeaderMap::from_iter([(HeaderName::from_static(ACCOUNT_HEADER), list)]);
         assert_eq!(parse_tenant_list(&headers, None), Err(TenantError::TooManyIds));
     }

@@ -110,7 +110,7 @@ fn every_route_reads_all_listed_tenants_or_rejects_the_list() {
     let users = TestUsers::new();
     let server = start_with_spans(&users);
     // The first tenant is empty, and is the only one of the outsider.
-    let auditor = with_tenants("auditor", "3:0|2:0");
+    let auditor = with_tenants("auditor", "3|2");
     for_each_probe(&server, async |check, probe| {
         if is_local(probe) {
             check.expect_bad_request(&auditor, probe, "several").await;
@@ -119,7 +119,7 @@ fn every_route_reads_all_listed_tenants_or_rejects_the_list() {
             check.expect_bad_request(&owner(), &with_members, "members").await;
         } else if reads_spans(probe) {
             check.expect_hidden_data(&auditor, probe).await;
-            check.send_as(&with_tenants("outsider", "3:0|2:0"), probe).await;
+            check.send_as(&with_tenants("outsider", "3|2"), probe).await;
             // The live tail of an empty tenant never responds.
             let other = if probe.method == "ENDLESS" {
                 reader()
@@ -129,7 +129,7 @@ fn every_route_reads_all_listed_tenants_or_rejects_the_list() {
             check.send_as(&other, probe).await;
         }
     });
-    let (status, body) = client(&server, &with_tenants("all-federator", "2:0|1:0")).get("/select/plan");
+    let (status, body) = client(&server, &with_tenants("all-federator", "2|1")).get("/select/plan");
     assert!(status == 400 && body.contains("several tenants"), "{body}");
     // Retention rules apply to all tenants, so a list has no bearing on them.
     let with_names = [owner(), vec![("x-scope-orgid", "own-team|hidden-team".to_owned())]].concat();
@@ -184,7 +184,7 @@ fn nobody_reads_a_remote_tenant_that_the_member_denies() {
         if !reads_spans(probe) {
             return;
         }
-        for user in [owner(), with_tenants("auditor", "1:0|2:0")] {
+        for user in [owner(), with_tenants("auditor", "1|2")] {
             let response = check.send_as(&user, probe).await;
             if !String::from_utf8_lossy(&response.bytes).contains(MEMBER) {
                 check.record_failure(probe, "the member is not named", &response);
@@ -203,7 +203,7 @@ fn without_users_and_names_a_list_is_applied_or_reported() {
     let hidden = server.with_headers(&[("accountid", "2")]);
     hidden.send_otlp_json(&corpus::traces(&HIDDEN_TENANT, 0..1));
     let list = |tenants: &str| vec![("x-scope-orgid", tenants.to_owned())];
-    let ids = vec![("accountid", "1:0|2:0".to_owned())];
+    let ids = vec![("accountid", "1|2".to_owned())];
     // A proxy confines its clients by setting or removing this header.
     let confined = [list("1:0|2:0"), vec![("accountid", "1".to_owned())]].concat();
     let paths = [

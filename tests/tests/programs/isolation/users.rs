@@ -69,8 +69,8 @@ pub(super) fn owner() -> Headers {
 pub(super) fn with_other_tenant_headers(user: &Headers) -> Vec<Headers> {
     let variants: [&[(&'static str, &str)]; 9] = [
         &[("accountid", "2")],
-        &[("accountid", "1:0|2:0")],
-        &[("accountid", "2:0|1:0")],
+        &[("accountid", "1|2")],
+        &[("accountid", "2|1")],
         &[("x-scope-orgid", "hidden-team")],
         &[("x-scope-orgid", "own-team|hidden-team")],
         &[("x-tenant", "2:0|1:0")],

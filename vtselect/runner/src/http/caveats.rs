@@ -20,7 +20,7 @@ const QUERY_WARNING_HEADER: HeaderName = HeaderName::from_static("x-query-warnin
 const TRUE: HeaderValue = HeaderValue::from_static("true");
 
 const IGNORED_TENANTS_WARNING: &str = "the list of tenants is ignored, and only one tenant is read: names need \
-    --tenant.config, and ids belong in AccountID, as in 1:0|2:0";
+    --tenant.config, and ids belong in AccountID and ProjectID, as in AccountID: 1|2";
 
 /// Proxies reject responses with large headers.
 const MAX_HEADER_BYTES: usize = 1_000;
