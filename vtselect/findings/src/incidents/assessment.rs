@@ -95,7 +95,7 @@ impl RecentOutcomes<'_> {
                 for length in lengths.take_while(|length| *length <= series.len()) {
                     let steps = series.len() - length..series.len();
                     let minutes = Duration::from_nanos(table.steps.length() * length as u64).div_duration_f64(MINUTE);
-                    let Some(severity) = criterion.severity(&stored[steps.clone()], minutes) else {
+                    let Some(severity) = criterion.severity(&stored[steps.clone()], minutes, span_weight) else {
                         continue;
                     };
                     let range = table.steps.range(&steps);

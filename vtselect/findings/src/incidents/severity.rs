@@ -1,5 +1,6 @@
 //! The rule that turns harm into a severity: how many requests suffer, how badly, and for how long. It reads no spans.
 
+use super::MINUTE;
 use super::outcomes::Outcomes;
 use crate::detector::MIN_ODDS_RATIO;
 use crate::{AnomalySymptom, Proportion};
@@ -14,7 +15,7 @@ const SUSTAINED_MINUTES: f64 = 8.0;
 /// A warning needs this fraction of the critical harm.
 const WARNING_FRACTION: f64 = 0.2;
 const OUTAGE_SHARE: f64 = 0.95;
-/// A window needs this many harmed requests beyond the usual ones. To be critical, it also needs one per minute.
+/// A window needs this many harmed requests beyond the usual ones.
 pub(super) const MIN_HARMED_REQUESTS: f64 = 10.0;
 /// Thousands of windows are tested per hour, so an alert needs strong evidence. A doubt needs little.
 pub(super) const STRONG_EVIDENCE: f64 = 12.0;
@@ -115,8 +116,9 @@ impl HarmCriterion {
         self.is_harmful(requests, STRONG_EVIDENCE * burst_size)
     }
 
-    /// Returns the severity of a window of `minutes` with these steps.
-    pub(super) fn severity(&self, steps: &[Proportion], minutes: f64) -> Option<Severity> {
+    /// Returns the severity of a window of `minutes` with these steps of stored spans, each of which represents
+    /// `span_weight` requests.
+    pub(super) fn severity(&self, steps: &[Proportion], minutes: f64, span_weight: f64) -> Option<Severity> {
         let parts = steps.chunks((steps.len() / WINDOW_PARTS).max(1));
         let parts: Vec<Proportion> = parts.map(|part| part.iter().copied().sum()).collect();
         let all: Proportion = parts.iter().copied().sum();
@@ -130,14 +132,24 @@ impl HarmCriterion {
         }
         // The first part may have requests from before the onset.
         let later: Proportion = parts.iter().skip(1).copied().sum();
-        // By default, the mildest delay of every request equals the critical harm, and must remain a warning.
-        Some(if harm <= 1.0 || self.added_requests(all) < minutes {
-            Severity::Warning
-        } else if self.threshold.is_none() && later.fraction() >= OUTAGE_SHARE {
-            Severity::Outage
+        let is_outage = self.threshold.is_none() && later.fraction() >= OUTAGE_SHARE;
+        // Critical harm affects a request per minute. In a quiet operation, a dozen requests are a large share of a short
+        // window, yet no reason to get up. So unless nothing works, every window needs as many as the longest.
+        let critical_requests = if is_outage {
+            minutes
         } else {
-            Severity::Critical
-        })
+            LONGEST_WINDOW.div_duration_f64(MINUTE)
+        };
+        // By default, the mildest delay of every request equals the critical harm, and must remain a warning.
+        Some(
+            if harm <= 1.0 || self.added_requests(all) * span_weight < critical_requests {
+                Severity::Warning
+            } else if is_outage {
+                Severity::Outage
+            } else {
+                Severity::Critical
+            },
+        )
     }
 
     /// False for a burst. One part may lack harmed requests by chance, or because its spans have not arrived yet.

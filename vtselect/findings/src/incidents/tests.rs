@@ -212,6 +212,13 @@ fn severity_follows_the_harm_to_callers() {
 }
 
 #[test]
+fn few_harmed_requests_page_only_if_the_harm_continues() {
+    let mut shop = Shop::new().with(0..8, 4, Event::Fails);
+    shop.assert_alerts(4, &[("orders", Warning)]);
+    shop.assert_alerts(8, &[("orders", Warning), ("orders", Critical)]);
+}
+
+#[test]
 fn a_burst_is_no_incident() {
     let mut shop = Shop::new().with(0..1, 1, Event::Fails).with(1..5, 1, Event::None);
     (1..5).for_each(|minute| shop.assert_alerts(minute, &[]));
@@ -238,7 +245,7 @@ fn usual_bursts_do_not_delay_a_page() {
 fn a_worse_incident_is_a_new_alert() {
     let mut shop = Shop::new()
         .with(0..4, 1, Event::Takes(200))
-        .with(4..8, 3, Event::Fails)
+        .with(4..8, 2, Event::Fails)
         .with(8..10, 1, Event::Fails);
     shop.assert_alerts(4, &[("orders", Warning)]);
     shop.assert_alerts(8, &[("orders", Warning), ("orders", Critical)]);
