@@ -11,6 +11,7 @@
 //! | `closing_gate`, `epochs` | When partitions may become read-only, and when writes to them have ended |
 //! | `restore_hold` | Pauses deletions by the settings of a backup until an operator decides |
 //! | `trash_period` | How long deletions can be undone |
+//! | `state_cache` | Caches values that are derived from the metadata |
 
 mod closing_gate;
 mod downsampling;
@@ -21,6 +22,7 @@ mod restore_hold;
 mod rollups;
 mod services;
 mod standalone_import;
+mod state_cache;
 mod tenants;
 mod tiering;
 mod trash_period;

@@ -1,6 +1,7 @@
 //! The view of the metadata store that downsampling needs.
 
 use crate::lifecycle::metadata_store::{MetadataError, MetadataStore, ReplicaHealth};
+use crate::lifecycle::state_cache::DerivedStateCache;
 use crate::lifecycle::trash_period;
 use common_cluster::{
     ClusterCommand, ClusterState, DownsamplingChange, DownsamplingContext, DownsamplingState, EffectiveSetting, Extent,
@@ -19,16 +20,6 @@ pub(super) struct DownsamplingSnapshot {
     pub(super) context: DownsamplingContext,
 }
 
-impl From<Arc<ClusterState>> for DownsamplingSnapshot {
-    fn from(state: Arc<ClusterState>) -> Self {
-        Self {
-            downsampling: state.downsampling.clone(),
-            context: DownsamplingContext::from_state(&state),
-            state,
-        }
-    }
-}
-
 /// The reason why the replicas of a partition are not ready for the next step.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ReplicasNotReady {
@@ -42,9 +33,18 @@ pub(super) enum ReplicasNotReady {
 pub(super) struct DownsamplingMetadata {
     pub(super) engine: Arc<Engine>,
     pub(super) store: Arc<dyn MetadataStore>,
+    context_cache: DerivedStateCache<DownsamplingContext>,
 }
 
 impl DownsamplingMetadata {
+    pub(super) fn new(engine: Arc<Engine>, store: Arc<dyn MetadataStore>) -> Self {
+        Self {
+            engine,
+            store,
+            context_cache: DerivedStateCache::new(DownsamplingContext::from_state),
+        }
+    }
+
     /// A cheaper alternative to [`Self::try_snapshot`] for callers that poll often and usually need only the
     /// downsampling state.
     pub(super) fn downsampling_state(&self) -> Arc<DownsamplingState> {
@@ -59,12 +59,20 @@ impl DownsamplingMetadata {
 
     /// Returns the metadata as this node knows it, or `None` before the node has joined a cluster.
     pub(super) fn try_snapshot(&self) -> Option<DownsamplingSnapshot> {
-        self.store.state().map(DownsamplingSnapshot::from)
+        self.store.state().map(|state| self.snapshot_from_state(state))
     }
 
     /// Returns a snapshot that includes all changes committed before the call, and applies it to the engine.
     pub(super) async fn latest_snapshot(&self) -> Result<DownsamplingSnapshot, MetadataError> {
-        self.store.newest_state().await.map(DownsamplingSnapshot::from)
+        Ok(self.snapshot_from_state(self.store.newest_state().await?))
+    }
+
+    pub(super) fn snapshot_from_state(&self, state: Arc<ClusterState>) -> DownsamplingSnapshot {
+        DownsamplingSnapshot {
+            downsampling: state.downsampling.clone(),
+            context: self.context_cache.get(&state),
+            state,
+        }
     }
 
     /// Commits a change, and returns once it is committed.

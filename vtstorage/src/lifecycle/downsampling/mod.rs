@@ -41,7 +41,7 @@ impl DownsamplingService {
         Arc::new(Self {
             engine: engine.clone(),
             runner: JobRunner::watching(store.states()),
-            metadata: DownsamplingMetadata { engine, store },
+            metadata: DownsamplingMetadata::new(engine, store),
             worker: Mutex::default(),
             closing_gate: Mutex::default(),
         })
@@ -131,7 +131,7 @@ impl DownsamplingService {
 #[async_trait]
 impl DownsamplingAdmin for DownsamplingService {
     async fn report(&self) -> Result<DownsamplingReport, WriteError> {
-        let snapshot = DownsamplingSnapshot::from(self.metadata.store.require_state()?);
+        let snapshot = self.metadata.snapshot_from_state(self.metadata.store.require_state()?);
         Ok(DownsamplingReport {
             tiering: self.engine.tiering_report(),
             version: snapshot.state.version,

@@ -2,6 +2,7 @@
 
 use super::TieringError;
 use crate::lifecycle::metadata_store::MetadataStore;
+use crate::lifecycle::state_cache::DerivedStateCache;
 use common_cluster::{
     ClusterCommand, ClusterState, DownsamplingChange, ErasureRegistry, Extent, NodeId, PartitionReopening, SlotSet,
     TieringChange, TieringContext, TieringState, plan_whole_trace_reads,
@@ -45,9 +46,18 @@ pub(super) struct TieringMetadata {
     pub(super) store: Arc<dyn MetadataStore>,
     /// Identifies the data directory in the bucket while it has no cluster id.
     pub(super) standalone_name: String,
+    context_cache: DerivedStateCache<TieringContext>,
 }
 
 impl TieringMetadata {
+    pub(super) fn new(store: Arc<dyn MetadataStore>, standalone_name: String) -> Self {
+        Self {
+            store,
+            standalone_name,
+            context_cache: DerivedStateCache::new(TieringContext::from_state),
+        }
+    }
+
     /// True if this node has cold partitions that its cluster has not imported yet.
     pub(super) fn has_pending_import(&self) -> bool {
         let pending_import = self.store.pending_import();
@@ -81,7 +91,7 @@ impl TieringMetadata {
     fn snapshot_from_state(&self, state: Arc<ClusterState>) -> TieringSnapshot {
         TieringSnapshot {
             tiering: state.tiering.clone(),
-            context: TieringContext::from_state(&state),
+            context: self.context_cache.get(&state),
             erasures: state.erasures.clone(),
             store: self.store_name(&state),
             state,

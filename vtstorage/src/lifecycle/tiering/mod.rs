@@ -266,7 +266,7 @@ impl TieringService {
             bucket: configured.bucket,
             policy: configured.policy,
             runner: JobRunner::watching(store.states()),
-            metadata: TieringMetadata { store, standalone_name },
+            metadata: TieringMetadata::new(store, standalone_name),
             health_error: Mutex::default(),
             downsampling_error: Mutex::default(),
             adoptions_needing_takeover: Mutex::default(),
