@@ -40,6 +40,11 @@ pub(super) fn parse_query(text: &str) -> Result<Expr, PromApiError> {
             "a duration without a unit must have at most {MAX_DURATION_DIGITS} digits and no exponent: {text}"
         )));
     }
+    if has_non_finite_offset(&stripped) {
+        return Err(PromApiError::bad_request(format!(
+            "an offset must be a finite duration: {text}"
+        )));
+    }
     let parsed = with_large_stack(|| parse(text))?;
     parsed.map_err(|error| {
         let hint = QueryLanguage::PromQl.hint_for(text);
@@ -115,6 +120,18 @@ fn has_oversized_duration(stripped: &str) -> bool {
         let rest = text.trim_start_matches(|char: char| char.is_ascii_digit() || char == '.');
         let digits = text.len() - rest.len();
         digits > MAX_DURATION_DIGITS || (digits > 0 && rest.starts_with('e'))
+    })
+}
+
+/// True if an offset is `Inf` or `NaN`, on which the parser panics. It rejects these words in ranges and steps.
+fn has_non_finite_offset(stripped: &str) -> bool {
+    let is_name_char = |char: char| char.is_ascii_alphanumeric() || "_:".contains(char);
+    let stripped = stripped.to_ascii_lowercase();
+    stripped.match_indices("offset").any(|(start, keyword)| {
+        let rest = &stripped[start + keyword.len()..];
+        let is_keyword = !stripped[..start].ends_with(is_name_char) && !rest.starts_with(is_name_char);
+        let value = rest.trim_start_matches(|char: char| char.is_ascii_whitespace() || "+-".contains(char));
+        is_keyword && matches!(value.split(|char| !is_name_char(char)).next(), Some("inf" | "nan"))
     })
 }
 

@@ -235,6 +235,9 @@ async fn invalid_and_unsupported_queries_get_clear_errors() {
             "duration",
         ),
         ("traces_spanmetrics_calls_total[5m:\n1E400]", "duration"),
+        ("traces_spanmetrics_calls_total offset Inf", "finite"),
+        ("rate(traces_spanmetrics_calls_total[5m]OFFSET-nan)", "finite"),
+        ("traces_spanmetrics_calls_total offset # comment\n+inf", "finite"),
         ("", "missing"),
     ] {
         let (status, response) = send_request(&router, "query", &[("query", query)], false).await;
