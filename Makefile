@@ -13,14 +13,15 @@ OUT = dist
 REGISTRY =
 TAG =
 
-# Defined here, so that an unrelated environment variable cannot restrict `test-long`.
+# Defined here, so that an unrelated environment variable cannot restrict `test-long` or `fuzz`.
 PART =
+TARGETS =
 
 # Variable of `performance`: see docs/reference/performance.md.
 BENCHMARKS =
 
 .PHONY: help demo demo-cluster test lint test-ui test-integrations test-long check fix screenshots build package release print-bin-dir \
-	test-long-parts bench performance test-memory setup setup-test
+	test-long-parts fuzz bench performance test-memory setup setup-test
 
 help: ## list the commands
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 20
@@ -57,6 +58,10 @@ test-long: ## run all tests, including the slowest, with more rounds of the rand
 
 test-long-parts: ## list the parts of `test-long`
 	@scripts/test-long.sh --list
+
+fuzz: ## fuzz each parser for FUZZ_SECONDS, by default 600; TARGETS="a b" selects some
+	@scripts/setup.sh dev
+	$(in_env) scripts/fuzz.sh $(TARGETS)
 
 check: ## run the lints and the tests of each crate
 	@scripts/setup.sh lint test

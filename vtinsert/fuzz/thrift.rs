@@ -1,12 +1,8 @@
 //! Invariants of the Thrift translators that must hold for arbitrary input. Shared by the fuzz targets and by the test
 //! that runs their corpora.
 
-use super::readers;
-use common_model::time::TimeRange;
-use vtinsert::otlp::validate::RequestValidator;
-use vtinsert::{
-    JAEGER_BATCH, JAEGER_BINARY_CALL, JAEGER_COMPACT_CALL, OtlpTranslator, TranslatedRequest, ZIPKIN_THRIFT,
-};
+use super::translators::translate_and_check;
+use vtinsert::{JAEGER_BATCH, JAEGER_BINARY_CALL, JAEGER_COMPACT_CALL, ZIPKIN_THRIFT};
 
 const BINARY_CALL_HEADER: &[u8] = b"\x80\x01\0\x04\0\0\0\x09emitBatch\0\0\0\0";
 const COMPACT_CALL_HEADER: &[u8] = b"\x82\x81\0\x09emitBatch";
@@ -53,16 +49,6 @@ pub(crate) fn jaeger(data: &[u8]) {
 /// Checks arbitrary bytes as a list of Zipkin v1 spans.
 pub(crate) fn zipkin(data: &[u8]) {
     translate_and_check(&ZIPKIN_THRIFT, data);
-}
-
-/// Returns `None` if `data` is rejected. Otherwise, its translation must be well-formed OTLP.
-fn translate_and_check(translator: &OtlpTranslator, data: &[u8]) -> Option<TranslatedRequest> {
-    let translated = (translator.translate)(data, readers::LIMITS.max_attributes).ok()?;
-    RequestValidator::new(readers::LIMITS, TimeRange::ALL)
-        .validate(translated.otlp.clone().into())
-        .expect("a translated request is well-formed");
-    readers::protobuf(&translated.otlp);
-    Some(translated)
 }
 
 /// Converts the binary protocol to the compact one, independently of the reader under test. Panics on invalid input,

@@ -47,7 +47,11 @@ pub use receiver::SpanReceiver;
 // Public only for the fuzz targets.
 #[doc(hidden)]
 pub use {
+    jaeger::protobuf::PROTOBUF as JAEGER_PROTOBUF,
     jaeger::thrift::{BINARY_CALL as JAEGER_BINARY_CALL, COMPACT_CALL as JAEGER_COMPACT_CALL, THRIFT as JAEGER_BATCH},
     translate::{OtlpTranslator, TranslatedRequest},
+    zipkin::v1_json::JSON as ZIPKIN_V1_JSON,
     zipkin::v1_thrift::THRIFT as ZIPKIN_THRIFT,
+    zipkin::v2_json::JSON as ZIPKIN_V2_JSON,
+    zipkin::v2_protobuf::PROTOBUF as ZIPKIN_PROTOBUF,
 };

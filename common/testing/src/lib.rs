@@ -7,6 +7,7 @@
     reason = "only tests use it"
 )]
 
+pub mod fuzz_corpus;
 pub mod golden;
 pub mod long_run;
 pub mod skip;

@@ -2,7 +2,7 @@
 //! translated to OTLP and then follows the common ingest path.
 
 mod http;
-mod protobuf;
+pub(crate) mod protobuf;
 mod span;
 #[cfg(test)]
 mod tests;

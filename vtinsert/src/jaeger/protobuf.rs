@@ -9,7 +9,7 @@ use crate::translate::{
 use common_model::otlp::decode::span_id;
 use common_model::otlp::wire::ProtobufError;
 
-pub(super) const PROTOBUF: OtlpTranslator = OtlpTranslator {
+pub const PROTOBUF: OtlpTranslator = OtlpTranslator {
     name: "a Jaeger protobuf request",
     translate: |bytes, max_attributes| Ok(translate(bytes, max_attributes)?),
 };

@@ -9,11 +9,11 @@ mod span;
 #[cfg(test)]
 mod tests;
 mod v1;
-mod v1_json;
+pub(crate) mod v1_json;
 pub(crate) mod v1_thrift;
 mod v2;
-mod v2_json;
-mod v2_protobuf;
+pub(crate) mod v2_json;
+pub(crate) mod v2_protobuf;
 
 pub(crate) use http::router as http_router;
 

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-pub(super) const JSON: OtlpTranslator = OtlpTranslator {
+pub const JSON: OtlpTranslator = OtlpTranslator {
     name: "a list of Zipkin v1 spans in JSON",
     translate: |bytes, _| json::translate(bytes, collect_shared_ids, add_spans),
 };

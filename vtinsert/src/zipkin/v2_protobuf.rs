@@ -12,7 +12,7 @@ use common_model::otlp::wire::ProtobufError;
 use common_model::span::SpanKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-pub(super) const PROTOBUF: OtlpTranslator = OtlpTranslator {
+pub const PROTOBUF: OtlpTranslator = OtlpTranslator {
     name: "a list of Zipkin spans in protobuf",
     translate: |bytes, max_attributes| Ok(translate(bytes, max_attributes)?),
 };

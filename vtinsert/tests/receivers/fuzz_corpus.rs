@@ -4,12 +4,17 @@
 mod readers;
 #[path = "../../fuzz/thrift.rs"]
 mod thrift;
+#[path = "../../fuzz/translators.rs"]
+mod translators;
 
+use common_testing::fuzz_corpus::replay;
 use std::path::Path;
+
+const CORPORA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fuzz/corpus");
 
 /// Returns the inputs of a fuzz target, sorted by file name.
 fn corpus(target: &str) -> Vec<Vec<u8>> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/corpus").join(target);
+    let folder = Path::new(CORPORA).join(target);
     let mut paths: Vec<_> = std::fs::read_dir(&folder)
         .unwrap()
         .map(|entry| entry.unwrap().path())
@@ -60,4 +65,19 @@ fn zipkin_thrift() {
     for input in corpus("zipkin_thrift") {
         thrift::zipkin(&input);
     }
+}
+
+#[test]
+fn jaeger_protobuf() {
+    replay(CORPORA, "jaeger_protobuf", translators::jaeger_protobuf);
+}
+
+#[test]
+fn zipkin_json() {
+    replay(CORPORA, "zipkin_json", translators::zipkin_json);
+}
+
+#[test]
+fn zipkin_protobuf() {
+    replay(CORPORA, "zipkin_protobuf", translators::zipkin_protobuf);
 }

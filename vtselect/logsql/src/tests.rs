@@ -1,6 +1,7 @@
 //! Tests of the language as a whole: error messages, syntax from newer releases, limits, and arbitrary input. The
 //! examples in `tests/languages` cover the rest.
 
+mod fuzz_corpus;
 mod random_input;
 
 use super::ast::LogsqlQuery;

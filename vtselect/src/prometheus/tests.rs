@@ -2,6 +2,7 @@
 mod compatibility;
 mod counters;
 mod folding;
+mod fuzz_corpus;
 mod missed_spans;
 mod native_histograms;
 mod quiet_series;

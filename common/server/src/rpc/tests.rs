@@ -1,4 +1,5 @@
 mod callers;
+mod fuzz_corpus;
 
 use super::credentials::{CLUSTER_HEADER, CredentialsInterceptor, PROTOCOL_HEADER, RequiredMetadata};
 use super::result_frames::{ReceivedResultItem, ResultAssembler};

@@ -2,6 +2,7 @@ mod consoles;
 mod damage;
 mod formats;
 mod framing;
+mod fuzz_corpus;
 mod logs;
 mod memory;
 mod recognition;

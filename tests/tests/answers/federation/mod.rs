@@ -5,6 +5,7 @@ mod configuration;
 mod contract;
 mod costs;
 mod fixture;
+mod fuzz_corpus;
 mod layout;
 mod plans;
 mod random;

@@ -1,5 +1,7 @@
 //! Tests of the buckets, and of the levels that builds and merges write.
 
+mod fuzz_corpus;
+
 use super::*;
 use common_model::time::UnixNanos;
 use proptest::prelude::*;

@@ -1,3 +1,5 @@
+mod fuzz_corpus;
+
 use super::rates::rounded_weight;
 use super::trace_state::adjusted_count;
 use super::*;

@@ -1,3 +1,5 @@
+mod fuzz_corpus;
+
 use super::statement::normalize;
 use super::*;
 use common_model::span::{Span, SpanEvent, StatusCode};

@@ -7,6 +7,7 @@ mod dedup_across_epochs;
 mod erasure;
 mod events;
 mod full_disk;
+mod fuzz_corpus;
 mod group_commit;
 mod group_filters;
 mod limits;
