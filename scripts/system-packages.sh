@@ -59,6 +59,8 @@ for goal in "$@"; do
       need_python_environment
       need_release_tools
       need_commands shellcheck
+      # Only to verify the units of the packages. Without it, that test is skipped.
+      ! can_install || need_commands systemd-analyze:systemd
       need postgresql has_postgres ;;
     release) need_release_tools ;;
     llm)

@@ -42,7 +42,7 @@ jobs:
         run: |
           dpkg --install dist/*.deb
           test "$(vtsingle --version)" = "vtsingle ${GITHUB_REF_NAME#v} ($(git rev-parse HEAD | cut -c 1-8))"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: ${{ matrix.arch }}
           path: dist
@@ -57,7 +57,7 @@ jobs:
     env:
       GH_TOKEN: ${{ github.token }}
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
       - name: Combine the architectures
         shell: bash
         run: |

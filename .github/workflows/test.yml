@@ -48,7 +48,7 @@ jobs:
     timeout-minutes: 180
     # The steps run as root, so scripts/setup.sh installs the system packages, including Java and Maven for the long tests.
     container:
-      # Pins the compiler. A test checks that release.yml and the Dockerfile use the same image.
+      # Pins the compiler. A test checks that the other workflows and the Dockerfile use the same image.
       image: rust:1.95.0-bookworm
       # The tests mount file systems and create network namespaces. An init process reaps the servers that they kill.
       options: --privileged --init --shm-size=2g
@@ -62,13 +62,13 @@ jobs:
           persist-credentials: false
       - name: Let Git read the checkout, which belongs to another user
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: 20
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
-      - uses: actions/cache/restore@v4
+      - uses: actions/cache/restore@v5
         id: cache
         with:
           path: |
@@ -79,7 +79,7 @@ jobs:
             'scripts/setup.sh', 'scripts/rocksdb*.sh', 'tests/requirements.txt', 'tests/ui/package-lock.json') }}
       - run: ${{ matrix.command }}
       # The parts use the cache of `.ci/run`. None of them builds everything, and a cache for each would exceed the repository's quota.
-      - uses: actions/cache/save@v4
+      - uses: actions/cache/save@v5
         if: ${{ !inputs.long && steps.cache.outputs.cache-hit != 'true' }}
         with:
           path: |

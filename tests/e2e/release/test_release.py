@@ -215,3 +215,5 @@ def test_the_workflow_builds_in_the_image_that_the_dockerfile_builds_in():
     assert workflow["jobs"]["make"]["container"] == builder
     tests = yaml.safe_load((ROOT / ".github/workflows/test.yml").read_text())
     assert tests["jobs"]["test"]["container"]["image"] == builder
+    nightly = yaml.safe_load((ROOT / ".github/workflows/test-long.yml").read_text())
+    assert nightly["jobs"]["fuzz"]["container"] == builder
