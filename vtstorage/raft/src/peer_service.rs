@@ -40,24 +40,23 @@ impl Peer for ClusterCore {
     }
 
     async fn lease(&self, request: LeaseRequest) -> Result<LeaseReply, PeerError> {
-        let Some(lease) = self.grantor.grantable_lease() else {
+        // The first leader is elected before the state exists. It must not tell the members that they were removed.
+        let (Some(lease), Some(state)) = (self.grantor.grantable_lease(), self.state()) else {
             return Ok(LeaseReply {
                 outcome: LeaseOutcome::NotLeader,
                 live: HeartbeatReports::new(),
             });
         };
-        let state = self.state();
-        let known = state.as_ref().and_then(|state| state.member(request.node));
+        let known = state.member(request.node);
         let member = known.filter(|member| member.incarnation == request.incarnation);
         if member.is_some() {
             self.grantor.record_heartbeat(&request);
         }
         // A node that does not know the current epoch does not know the owners of new writes.
-        let placed_at = state.as_ref().map_or(0, |state| state.placed_at);
-        let up_to_date = request.version >= placed_at;
+        let up_to_date = request.version >= state.placed_at;
         let granted = request.healthy && up_to_date && member.is_some_and(|member| member.in_sync() && !member.stopped);
         // A node that is behind would consider members in sync that are not.
-        let is_current = state.as_ref().is_some_and(|state| request.version >= state.version);
+        let is_current = request.version >= state.version;
         Ok(LeaseReply {
             outcome: match (granted, known) {
                 (true, _) => LeaseOutcome::Granted(lease),

@@ -189,6 +189,11 @@ impl ClusterNode {
         self.core.clone()
     }
 
+    #[cfg(test)]
+    pub(crate) fn core(&self) -> &ClusterCore {
+        &self.core
+    }
+
     /// Returns the locally applied cluster state. A restored node has none until its cluster has its final id.
     pub fn state(&self) -> Option<Arc<ClusterState>> {
         self.core.final_state()

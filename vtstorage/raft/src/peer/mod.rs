@@ -146,7 +146,7 @@ pub enum LeaseOutcome {
     Denied,
     /// The node is not a member: it was removed, possibly while it was down.
     NotMember,
-    /// The responding node is not the leader, or has not confirmed its leadership recently.
+    /// The responding node is not the leader, has not confirmed its leadership recently, or has no state yet.
     NotLeader,
 }
 

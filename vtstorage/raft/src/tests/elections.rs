@@ -2,6 +2,9 @@
 
 use super::harness::{RaftTestCluster, TestBackend, wait_until};
 use super::set_replication_factor;
+use crate::boot_instant::BootInstant;
+use crate::peer::LeaseOutcome;
+use crate::reconcilers::lease_request;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -21,6 +24,19 @@ async fn two_voters_with_the_same_timers_elect_a_leader() {
     cluster.kill(leader).await;
     let next = cluster.leader().await;
     cluster.node(next).propose(set_replication_factor(3)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_without_a_state_reports_no_node_as_removed() {
+    let mut cluster = RaftTestCluster::new(TestBackend::Memory, 3, 3);
+    cluster.start(0).await;
+    let node = cluster.node(0);
+    node.core().grantor.confirm(BootInstant::now());
+    assert!(node.core().grantor.grantable_lease().is_some());
+    assert!(node.state().is_none());
+
+    let reply = node.peer().lease(lease_request(node.core())).await.unwrap();
+    assert_eq!(reply.outcome, LeaseOutcome::NotLeader);
 }
 
 async fn settled_cluster(voters: usize) -> RaftTestCluster {
