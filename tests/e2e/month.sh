@@ -16,11 +16,12 @@ fi
 export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=python:charts no_proxy='*' NO_PROXY='*'
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
-# A run mostly waits for background jobs, so several run at once. SIGINT makes pytest run its teardown, which stops the servers.
+# With debug binaries, a cluster needs about one core: with much less, its Raft commands time out.
+# SIGINT makes pytest run its teardown, which stops the servers.
 for topology in ${MONTH_TOPOLOGIES:-cluster single}; do
   for seed in ${MONTH_SEEDS:-1 2 3 4 5}; do
     echo "$topology-$seed"
   done
-done | xargs -P "${MONTH_JOBS:-3}" -I '{run}' env 'MONTH_RUN={run}' \
-  timeout --foreground --signal=INT --kill-after=30 "${MONTH_TIMEOUT:-25m}" \
+done | xargs -P "${MONTH_JOBS:-2}" -I '{run}' env 'MONTH_RUN={run}' \
+  timeout --foreground --signal=INT --kill-after=30 "${MONTH_TIMEOUT:-45m}" \
   python3 -m pytest -p no:cacheprovider --basetemp="$scratch/{run}" -q --tb=short -rsfEP month "$@"

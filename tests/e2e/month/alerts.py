@@ -13,15 +13,25 @@ MAX_CRITICAL_ALERTS = 1
 MAX_OTHER_ALERTS = 10
 
 
-def check_alerts(deployment: Deployment) -> Iterator[str]:
-    """Previews the alerts of the last 24 hours, and yields a description if that fails or they are too many."""
-    now = deployment.clock.last_step
-    client = QueryClient(deployment.select, LARGE_TENANT, now - DAY, now)
-    lines = [json.loads(line) for line in client.get_in_range("alerts/preview", interval=ALERT_INTERVAL).text.splitlines()]
-    if failed := [line["step"] for line in lines if line.get("step", {}).get("error")]:
-        yield f"{len(failed)} evaluations of alerts failed, first: {failed[0]}"
-        return
-    totals = lines[-1]["totals"]
-    if totals["critical"] > MAX_CRITICAL_ALERTS or totals["other"] > MAX_OTHER_ALERTS:
-        summaries = [line["alert"]["annotations"]["summary"] for line in lines if "alert" in line]
-        yield f"too many alerts: {totals}, {summaries}"
+class AlertHistory:
+    def __init__(self, deployment: Deployment) -> None:
+        self._deployment = deployment
+        self._daily_totals: list[dict] = []
+
+    def check_day(self) -> Iterator[str]:
+        """Previews the alerts of the last 24 hours, and yields a description if that fails or they are too many."""
+        now = self._deployment.clock.last_step
+        client = QueryClient(self._deployment.select, LARGE_TENANT, now - DAY, now)
+        lines = [json.loads(line) for line in client.get_in_range("alerts/preview", interval=ALERT_INTERVAL).text.splitlines()]
+        if failed := [line["step"] for line in lines if line.get("step", {}).get("error")]:
+            yield f"{len(failed)} evaluations of alerts failed, first: {failed[0]}"
+            return
+        totals = lines[-1]["totals"]
+        self._daily_totals.append(totals)
+        if totals["critical"] > MAX_CRITICAL_ALERTS or totals["other"] > MAX_OTHER_ALERTS:
+            summaries = [line["alert"]["annotations"]["summary"] for line in lines if "alert" in line]
+            yield f"too many alerts: {totals}, {summaries}"
+
+    def format_counts(self) -> str:
+        counts = " ".join(f"{totals['critical']}/{totals['other']}" for totals in self._daily_totals)
+        return f"critical/other alerts of each preview: {counts}"

@@ -2,18 +2,16 @@
 
 import os
 import random
-import time
-from collections import defaultdict
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 
 import lifecycle
 import pytest
-from alerts import check_alerts
+from alerts import AlertHistory
 from clock import HOUR, start_of
 from deployment import Deployment
 from events import EventSchedule
 from ledger import Ledger
+from phases import PhaseTimer
 from queries import compare_queries
 from resources import ResourceHistory
 from sender import SpanSender
@@ -29,10 +27,11 @@ class MonthRun:
         self.sender = SpanSender(deployment, self.ledger)
         self.events = EventSchedule(deployment, self.ledger, seed)
         self.resources = ResourceHistory(deployment)
+        self.alerts = AlertHistory(deployment)
         self.query_random = random.Random(f"queries {seed}")
         # The run continues after a wrong result, so that one fault does not hide another.
         self.failures: list[str] = []
-        self.phase_seconds: dict[str, float] = defaultdict(float)
+        self.phases = PhaseTimer(deployment)
 
     def run(self) -> None:
         self.deployment.start()
@@ -45,20 +44,20 @@ class MonthRun:
             pod.stop()
 
     def _run_day(self, day: int) -> None:
-        with self._timed("ingestion and events"):
+        with self.phases.measure("ingestion and events"):
             self._ingest(day)
         if not self.deployment.has_outage:
-            with self._timed("lifecycle"):
+            with self.phases.measure("lifecycle"):
                 lifecycle.settle(self.deployment, self.ledger)
-            with self._timed("backups"):
+            with self.phases.measure("backups"):
                 lifecycle.back_up(self.deployment)
-            with self._timed("rollups"):
+            with self.phases.measure("rollups"):
                 lifecycle.wait_for_rollups(self.deployment)
         if self.deployment.select.is_up:
-            with self._timed("queries"):
+            with self.phases.measure("queries"):
                 self._check(day)
-            with self._timed("alerts"):
-                for failure in check_alerts(self.deployment):
+            with self.phases.measure("alerts"):
+                for failure in self.alerts.check_day():
                     self._fail(f"day {day}: {failure}")
 
     def _ingest(self, day: int) -> None:
@@ -81,19 +80,14 @@ class MonthRun:
         print(failure)
         self.failures.append(failure)
 
-    @contextmanager
-    def _timed(self, phase: str) -> Iterator[None]:
-        start = time.monotonic()
-        yield
-        self.phase_seconds[phase] += time.monotonic() - start
-
     def print_report(self) -> None:
         print(self.resources.format_table())
         for pod in self.deployment.pods:
             warnings = [line for line in pod.log.read_text().splitlines() if '"level":"INFO"' not in line]
             for line in warnings[-5:]:
                 print(f"{pod.name}: {line}")
-        print(", ".join(f"{phase}: {seconds:.0f} s" for phase, seconds in self.phase_seconds.items()))
+        print(self.alerts.format_counts())
+        print(self.phases.format_totals())
 
 
 @pytest.mark.parametrize("name", [os.environ.get("MONTH_RUN", "single-1")])
