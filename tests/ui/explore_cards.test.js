@@ -65,6 +65,20 @@ async function openWith(findings, viewport = LAPTOP) {
   return { page, cards };
 }
 
+test('with remote members, the first cards wait neither for the services nor for the full analysis', async () => {
+  const page = await browser.page('services');
+  // Stops the timer after which the page would do without the services.
+  await page.clock.install({ time: 0 });
+  await page.clock.pauseAt(Date.now());
+  const json = { findings: INCIDENTS, more: 0, from: '0', judged: 9, unknown: 0 };
+  await page.route(/ui\/about/, (route) => route.fulfill({ json: { members: ['eu'] } }));
+  await page.route(/api\/services|depth=full/, () => {});
+  await page.route(/depth=first/, (route) => route.fulfill({ json }));
+  await Promise.all([page.waitForRequest(/depth=full/), page.goto(new URL('./', page.url()).href)]);
+  await page.getByRole('region', { name: 'Anomalies' }).getByText('mailer does not consume').waitFor();
+  await page.close();
+});
+
 test('a long sentence is shown whole and as text, and the version precedes other values', async () => {
   const summary = `checkout fails 27 % of PlaceOrder with ${PLANTED.markupText} ${'x'.repeat(200)}`;
   const values = [

@@ -12,7 +12,11 @@ import { rangeNote } from './frame/range.js';
 import { trackScrollPosition, restoreScroll } from './frame/scroll.js';
 
 /** @typedef {import('./shared/types.js').PageContext} PageContext */
-/** @typedef {{ open: (root: HTMLElement, page: PageContext) => (() => void) | void }} PageModule */
+/**
+ * @typedef {object} PageModule
+ * @property {(root: HTMLElement, page: PageContext) => (() => void) | void} open
+ * @property {boolean} [awaitsColors] True if the page waits for `colorsAssigned` itself, so that its requests can start earlier
+ */
 
 /** Page folders by first path segment. Each has a style sheet next to its module. */
 const PAGES = /** @type {Record<string, string>} */ ({
@@ -73,12 +77,13 @@ async function open() {
     return;
   }
   try {
+    const colorsAssigned = loadServiceColors();
     const [module] = await Promise.all([
       /** @type {Promise<PageModule>} */ (import(`./${folder}/page.js`)),
       loadStyle(`${folder}/style.css`),
-      loadServiceColors(),
     ]);
-    if (loadId === latestLoad) mountPage(module, { rest: decodeURIComponent(rest.join('/')) }, scrollPosition);
+    if (!module.awaitsColors) await colorsAssigned;
+    if (loadId === latestLoad) mountPage(module, { rest: decodeURIComponent(rest.join('/')), colorsAssigned }, scrollPosition);
   } catch (error) {
     if (loadId === latestLoad) setChildren(main, loadFailedNotice('This page', error));
   }
@@ -101,7 +106,7 @@ async function showAccessDenied(refusal, loadId) {
   setChildren(main, refused(refusal));
 }
 
-/** @param {PageModule} module @param {{ rest: string }} route @param {number} scrollPosition Scroll position to restore */
+/** @param {PageModule} module @param {Omit<PageContext, 'signal'>} route @param {number} scrollPosition Scroll position to restore */
 function mountPage(module, route, scrollPosition) {
   const lifetime = new AbortController();
   // The link that opened this page is about to be removed.
@@ -116,7 +121,7 @@ function mountPage(module, route, scrollPosition) {
   };
 }
 
-/** Colors depend on the set of services, so they are assigned before a page is drawn. */
+/** Colors depend on the set of services, so they are assigned before any service is drawn. */
 async function loadServiceColors() {
   const [color, all] = await Promise.all([import('./shared/color.js'), serviceNames()]);
   color.assignColors(all);

@@ -12,6 +12,26 @@ import { drawAnomalies, anomalyMarkers, fetchAnomalies } from './anomalies.js';
 /** Round trips to remote members add up, so there the requests do not wait for each other. */
 const hasRemoteMembers = async () => (await serverInfo()).members.length > 0;
 
+/**
+ * Fetches the full analysis. During an incident it takes many more round trips than the quick one, whose cards are shown meanwhile.
+ * @param {import('../shared/time.js').TimeRange} range
+ * @param {AbortSignal} signal
+ * @param {(found: import('./anomalies.js').AnomalyResult) => void} drawPreview
+ */
+function fetchWithPreview(range, signal, drawPreview) {
+  const preview = new AbortController();
+  const previewSignal = AbortSignal.any([signal, preview.signal]);
+  const full = fetchAnomalies(range, 'full', signal).finally(() => preview.abort());
+  // Errors and partial results are left to the full analysis, for which the panel shows a notice.
+  fetchAnomalies(range, 'first', previewSignal).then(
+    (found) => {
+      if (!previewSignal.aborted && !found.partial) drawPreview(found);
+    },
+    () => {},
+  );
+  return full;
+}
+
 export class AnomalyPanel {
   /** Overlays for the upper and the lower chart. They survive redraws of the charts. */
   marks = { upper: make('div', {}), lower: make('div', {}) };
@@ -81,7 +101,7 @@ export class AnomalyPanel {
   }
 
   /**
-   * Runs a quick analysis, then a full one. With remote members, it runs only the full one.
+   * Runs a quick analysis, then a full one. With remote members, it runs both at once.
    * @param {ExploreQuery} query
    * @param {Promise<unknown>} after
    * @param {(marks: Mark[]) => void} updateMarkers
@@ -97,8 +117,13 @@ export class AnomalyPanel {
     // Reserve the space from the start to avoid a layout shift.
     if (!this.cards.body.hasChildNodes()) draw(null);
     const fetchFull = (/** @type {AbortSignal} */ signal) => fetchAnomalies(range, 'full', signal);
+    /** @param {import('./anomalies.js').AnomalyResult} found */
+    const drawPreview = (found) => {
+      draw(found);
+      this.cards.element.removeAttribute('aria-busy');
+    };
     const fetchFirst = async (/** @type {AbortSignal} */ signal) =>
-      (await hasRemoteMembers()) ? fetchFull(signal) : after.then(() => fetchAnomalies(range, 'first', signal));
+      (await hasRemoteMembers()) ? fetchWithPreview(range, signal, drawPreview) : after.then(() => fetchAnomalies(range, 'first', signal));
     return this.cards.show(fetchFirst, (found) => {
       draw(found);
       if (!found.isFullAnalysis) void this.cards.show(fetchFull, draw);

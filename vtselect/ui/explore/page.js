@@ -41,8 +41,11 @@ const TABS = /** @type {Record<string, { name: string, load: () => Promise<TabMo
   groups: { name: 'Groups', load: () => import('./groups.js') },
 });
 
+/** Only the tabs and the TraceQL results show service colors. */
+export const awaitsColors = true;
+
 /** @param {HTMLElement} root @param {PageContext} page */
-export function open(root, { signal }) {
+export function open(root, { signal, colorsAssigned }) {
   const top = make('div', { class: 'line filter-line' });
   const results = make('div', {});
   setChildren(root, top, results);
@@ -55,10 +58,10 @@ export function open(root, { signal }) {
     lifetime.abort();
     lifetime = new AbortController();
     const resultsSignal = AbortSignal.any([signal, lifetime.signal]);
-    if (!showsTraceQl) return openLogsQl(results, resultsSignal);
+    if (!showsTraceQl) return openLogsQl(results, resultsSignal, colorsAssigned);
     setChildren(results);
-    import('./traceql.js').then(
-      ({ openTraceQl }) => resultsSignal.aborted || openTraceQl(results, resultsSignal),
+    Promise.all([import('./traceql.js'), colorsAssigned]).then(
+      ([{ openTraceQl }]) => resultsSignal.aborted || openTraceQl(results, resultsSignal),
       (error) => resultsSignal.aborted || setChildren(results, loadFailedNotice('This view', error)),
     );
   };
@@ -70,8 +73,13 @@ export function open(root, { signal }) {
 
 const hasTraceQl = () => isTraceQl(getParam('q'));
 
-/** Shows the numbers, charts and tabs for a LogsQL filter. @param {HTMLElement} root @param {AbortSignal} signal */
-function openLogsQl(root, signal) {
+/**
+ * Shows the numbers, charts and tabs for a LogsQL filter.
+ * @param {HTMLElement} root
+ * @param {AbortSignal} signal
+ * @param {Promise<void>} colorsAssigned
+ */
+function openLogsQl(root, signal, colorsAssigned) {
   const summaryPanel = new AsyncPanel(make('div', { class: 'facts-numbers' }), signal);
   const earlierPanel = new AsyncPanel(make('div', {}), signal);
   const select = make('div', { class: 'facts-select small' });
@@ -93,7 +101,7 @@ function openLogsQl(root, signal) {
   );
   const spanTypeDetector = createSpanTypeDetector(signal);
   // The other panels evaluate the same filter over the whole range, and would slow down a list that has to scan.
-  const showTab = createTabSwitcher(view, signal, (state) => {
+  const showTab = createTabSwitcher(view, signal, colorsAssigned, (state) => {
     if (state === 'stopped') spanTypeDetector.cancel();
     for (const [name, panel] of Object.entries({
       Totals: summaryPanel,
@@ -344,8 +352,8 @@ function currentTab() {
   return currentQuery().pipes ? 'groups' : 'traces';
 }
 
-/** @param {HTMLElement} view @param {AbortSignal} signal @param {ScanListener} onScan */
-function createTabSwitcher(view, signal, onScan) {
+/** @param {HTMLElement} view @param {AbortSignal} signal @param {Promise<void>} colorsAssigned @param {ScanListener} onScan */
+function createTabSwitcher(view, signal, colorsAssigned, onScan) {
   let openTab = '';
   let lifetime = new AbortController();
   /** @type {(query: ExploreQuery) => void} */
@@ -359,9 +367,9 @@ function createTabSwitcher(view, signal, onScan) {
       lifetime = new AbortController();
       const tabSignal = lifetime.signal;
       show = () => {};
-      const module = await TABS[current]?.load().catch((error) => {
+      const [module] = await Promise.all([TABS[current]?.load(), colorsAssigned]).catch((error) => {
         if (!tabSignal.aborted) setChildren(view, loadFailedNotice('This view', error));
-        return undefined;
+        return [];
       });
       if (!module || tabSignal.aborted) return;
       const root = make('div', {});

@@ -6,6 +6,8 @@ export interface PageContext {
   rest: string;
   /** Aborts when the page closes. Use it for listeners, shortcuts and requests. */
   signal: AbortSignal;
+  /** Resolves once the services have their colors. */
+  colorsAssigned: Promise<void>;
 }
 
 /** A link to another system, expanded by `trace/templates.js`. */
