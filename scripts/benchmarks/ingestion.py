@@ -20,18 +20,18 @@ def measure(run: Run) -> None:
     for row, spans, flags in TRAFFIC:
         table.set(row, "Flags of `vtgen`", f"`{' '.join(flags)}`" if flags else "none")
         with run.servers(0) as deployment:
-            measure_row(run, deployment, table, row, run.scaled(spans), *flags)
+            measure_row(deployment, table, row, run.scaled(spans), *flags)
     table = run.table("Storage nodes / `--replicationFactor`")
     for nodes in (3, 12):
         for replicas in (1, 2):
             with run.servers(nodes, storage_flags=[f"--replicationFactor={replicas}"]) as deployment:
-                measure_row(run, deployment, table, f"{nodes} / {replicas}", run.scaled(STANDARD_SPANS))
+                measure_row(deployment, table, f"{nodes} / {replicas}", run.scaled(STANDARD_SPANS))
 
 
-def measure_row(run: Run, deployment: Deployment, table: Table, row: str, spans: int, *vtgen_flags: str) -> None:
+def measure_row(deployment: Deployment, table: Table, row: str, spans: int, *vtgen_flags: str) -> None:
     roles = ["vtinsert", "vtstorage"] if deployment.is_cluster else ["vtsingle"]
     before = {role: deployment.cpu_seconds(role) for role in roles}
-    loads.fill(run, deployment, spans, spans // STANDARD_RATE, *vtgen_flags)
+    loads.fill(deployment, spans, spans // STANDARD_RATE, *vtgen_flags)
     cpu = [deployment.cpu_seconds(role) - before[role] for role in roles]
     # The WAL and the space reserved for a full disk do not grow with the data.
     files = [path for path in deployment.folder.glob("data*/**/*") if path.suffix != ".log" and path.name != "reserve"]

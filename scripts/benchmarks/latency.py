@@ -24,7 +24,7 @@ def fill(run: Run, deployment: Deployment) -> list[TimeRange]:
     spans = run.scaled(loads.STANDARD_SPANS)
     seconds = spans // loads.STANDARD_RATE
     end = int(time.time())
-    loads.fill(run, deployment, spans, seconds)
+    loads.fill(deployment, spans, seconds)
     return [TimeRange(end + margin, seconds + 2 * margin, 60) for margin in range(60, 60 + ROUNDS)]
 
 

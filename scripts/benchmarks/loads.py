@@ -17,8 +17,10 @@ STANDARD_SPANS = 5_000_000
 WHOLE_TRACES = ("--flush-delay=0", "--batch=1000")
 MERGES = ("vt_active_merges", "vt_pending_merges")
 DERIVED_DATA = ("vt_rollup_pending_blocks", "vt_group_filter_pending_blocks")
-# The longest pause between two rounds of the rollup job. It is shorter in a small store.
+# The longest pause between two rounds of the rollup job.
 ROLLUP_PAUSE_SECONDS = 60
+# The default of --rollups.minSpans.
+MIN_ROLLUP_SPANS = 100_000
 # One kind of background work can cause another, which its gauge shows a little later.
 QUIET_SECONDS = 4
 
@@ -34,13 +36,14 @@ def backfill(deployment: Deployment, spans: int, seconds: int, *vtgen_flags: str
     deployment.run_tool("vtgen", *endpoints(deployment), *traffic, *vtgen_flags)
 
 
-def fill(run: Run, deployment: Deployment, spans: int, seconds: int, *vtgen_flags: str) -> None:
+def fill(deployment: Deployment, spans: int, seconds: int, *vtgen_flags: str) -> None:
     """Backfills spans, and waits for their merges, rollups and filters."""
     backfill(deployment, spans, seconds, *vtgen_flags)
     deployment.flush()
     deployment.wait_for_zero(MERGES)
-    # Until the next round, the gauge of rollups does not include the flushed blocks.
-    time.sleep(min(run.scaled(ROLLUP_PAUSE_SECONDS), ROLLUP_PAUSE_SECONDS))
+    if spans >= MIN_ROLLUP_SPANS:
+        # Until the next round, the gauge of rollups does not include the flushed blocks.
+        time.sleep(ROLLUP_PAUSE_SECONDS)
     wait_until_idle(deployment)
 
 

@@ -139,5 +139,5 @@ def measure(run: Run) -> None:
                 measure_load(run, meter, column, load, seed)
         with run.servers(nodes) as deployment:
             time_range = queries.aligned_range(3600, 60)
-            loads.fill(run, deployment, run.scaled(QUERIED_SPANS), 50 * 60, *loads.WHOLE_TRACES)
+            loads.fill(deployment, run.scaled(QUERIED_SPANS), 50 * 60, *loads.WHOLE_TRACES)
             measure_queries(run, Meter(deployment, "vtselect"), column, time_range)

@@ -102,7 +102,7 @@ def measure_store(run: Run, spans: int) -> None:
         time_range = queries.aligned_range(SECONDS_PER_DAY, SECONDS_PER_DAY // CHART_POINTS)
         before = deployment.cpu_seconds()
         # At a low rate, SDKs would send about one span per request, and the load would take much longer.
-        loads.fill(run, deployment, spans, SECONDS_PER_DAY, *loads.WHOLE_TRACES)
+        loads.fill(deployment, spans, SECONDS_PER_DAY, *loads.WHOLE_TRACES)
         cpu = deployment.cpu_seconds() - before
         rollup_cpu = deployment.thread_cpu_seconds(ROLLUP_THREAD)
         rollup_bytes = deployment.metric("vt_rollup_bytes")

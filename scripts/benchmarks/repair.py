@@ -40,7 +40,7 @@ def ingest(run: Run, deployment: Deployment) -> None:
     # Spans of a day that has ended would start a verification by themselves.
     seconds_today = max(int(time.time()) % 86_400 - 60, 1)
     # Large requests are the cheapest to ingest, which makes the comparison with verification strict.
-    loads.fill(run, deployment, run.scaled(SPANS), min(seconds_today, 3_600), "--flush-delay=0", "--batch=2000")
+    loads.fill(deployment, run.scaled(SPANS), min(seconds_today, 3_600), "--flush-delay=0", "--batch=2000")
 
 
 def verify(deployment: Deployment) -> None:
