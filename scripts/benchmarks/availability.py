@@ -72,7 +72,7 @@ def observe(run: Run, deployment: Deployment, load: SteadyLoad, action: Callable
     cpu_before = deployment.cpu_seconds(("vtinsert", "vtstorage"))
     with repeating(1, lambda: tally.add(request(deployment.select, next(paths))), pause=0.1):
         action()
-        deployment.wait_until(lambda: load.acknowledged > spans_before)
+        deployment.wait_until(lambda: load.acknowledged > spans_before and len(tally.seconds) > 1)
     cpu = deployment.cpu_seconds(("vtinsert", "vtstorage")) - cpu_before
     run.check_requests("Rebalancing", tally)
     return statistics.quantiles(tally.seconds, n=20)[-1], cpu / (load.acknowledged - spans_before)
