@@ -200,15 +200,20 @@ impl OpenStoppages {
 }
 
 impl Stoppage {
-    /// True if two consecutive minutes since the onset have requests, whether these are new or late.
+    /// True if requests have resumed since the onset, whether these are new or late.
     fn has_ended(&self, all_series: &[OperationSeries], steps: TimeSteps) -> bool {
         let counts = user_requests(all_series, steps, self.operation.as_ref());
-        let mut later = counts
-            .windows(2)
-            .enumerate()
-            .filter(|(step, _)| steps.start(*step) >= self.report.finding.since);
-        later.any(|(_, pair)| pair.iter().all(|count| *count > self.recovery_rate))
+        let earlier_steps = (0..counts.len()).filter(|step| steps.start(*step) < self.report.finding.since);
+        has_resumed(&counts[earlier_steps.count()..], self.recovery_rate)
     }
+}
+
+/// True if two consecutive minutes exceed `rate`. Below one request per minute, they may be as far apart as requests
+/// at that rate are.
+fn has_resumed(counts: &[f64], rate: f64) -> bool {
+    let max_distance = rate.recip().max(1.0);
+    let active = Vec::from_iter((0..counts.len()).filter(|minute| counts[*minute] > rate));
+    active.windows(2).any(|pair| (pair[1] - pair[0]) as f64 <= max_distance)
 }
 
 /// True if a new environment has at least half of the spans that this one had.
@@ -272,5 +277,18 @@ fn describe_loss(loss: &TrafficLoss, minutes: TimeSteps) -> AnomalyFinding {
         current: loss.remaining_rate,
         baseline: loss.usual_rate,
         ..AnomalyFinding::ongoing(operation, AnomalySymptom::NoSpans, minutes.start(loss.first_step))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rare_requests_resume_without_consecutive_minutes() {
+        assert!(has_resumed(&[0.0, 1.0, 0.0, 0.0, 2.0], 0.1));
+        assert!(!has_resumed(&[0.0, 3.0, 0.0, 0.0, 0.0], 0.1));
+        assert!(!has_resumed(&[0.0, 50.0, 0.0, 50.0, 1.0], 2.0));
+        assert!(has_resumed(&[0.0, 50.0, 50.0], 2.0));
     }
 }
