@@ -7,7 +7,7 @@ from collections.abc import Callable
 import lifecycle
 from deployment import Deployment
 from ledger import Ledger
-from settings import DAYS, STEP_HOURS
+from settings import DAYS, RETENTION_DAYS, STEP_HOURS
 from waiting import eventually
 from workload import LARGE_TENANT
 
@@ -32,6 +32,13 @@ class EventSchedule:
                 self._events[day + 1, self._random.choice(STEP_HOURS[3:-1])] = self._end_outage
             else:
                 self._events[day, self._random.choice(STEP_HOURS)] = event
+
+    def first_day_without_moved_partitions(self) -> int:
+        """Repairs and rebalancing make queries read more. That must have ended when the partitions of their time expire."""
+        if not self._deployment.is_cluster:
+            return 0
+        days = (day for (day, _), event in self._events.items() if event in (self._end_outage, self._join))
+        return max((day + RETENTION_DAYS + 1 for day in days), default=0)
 
     def run_due_event(self, day: int, hour: int) -> None:
         if event := self._events.get((day, hour)):

@@ -8,7 +8,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from deployment import Deployment, LimitedPod
-from settings import BACKUPS_KEPT, DAYS, MEMORY_BYTES, MIB, RETENTION_DAYS
+from settings import BACKUPS_KEPT, MEMORY_BYTES, MIB, RETENTION_DAYS
 
 # From this day on, the deployment and its backups lose as many spans as they gain.
 FIRST_STEADY_DAY = RETENTION_DAYS + BACKUPS_KEPT
@@ -31,7 +31,8 @@ POLLING_THREAD = "vt-memory"
 
 
 class ResourceHistory:
-    def __init__(self, deployment: Deployment) -> None:
+    def __init__(self, deployment: Deployment, days: int) -> None:
+        self._days = days
         self._deployment = deployment
         self._series: dict[str, dict[int, int]] = defaultdict(dict)
         self._peak_disk_bytes = 0
@@ -67,19 +68,19 @@ class ResourceHistory:
     def find_growth(self) -> Iterator[str]:
         """Compares the median of the last days with the maximum up to the first steady days, which a restart cannot lower."""
         baseline_end = FIRST_STEADY_DAY + WINDOW_DAYS
-        if DAYS < baseline_end + WINDOW_DAYS:
+        if self._days < baseline_end + WINDOW_DAYS:
             print(f"Growth is not checked in fewer than {baseline_end + WINDOW_DAYS} days.")
             return
         for name, values in self._series.items():
             baseline = max(value for day, value in values.items() if day < baseline_end)
-            final = statistics.median(value for day, value in values.items() if day >= DAYS - WINDOW_DAYS)
+            final = statistics.median(value for day, value in values.items() if day >= self._days - WINDOW_DAYS)
             if final > baseline * MAX_GROWTH:
                 yield f"{name} keeps growing: from at most {baseline} before day {baseline_end} to {final:.0f}"
 
     def format_table(self) -> str:
-        rows = {"day": {day: day for day in range(DAYS)}, **self._series}
+        rows = {"day": {day: day for day in range(self._days)}, **self._series}
         return "\n".join(
-            f"{name:22}" + "".join(f" {values.get(day, '-'):>6}" for day in range(DAYS)) for name, values in rows.items()
+            f"{name:22}" + "".join(f" {values.get(day, '-'):>6}" for day in range(self._days)) for name, values in rows.items()
         )
 
     def _record(self, name: str, value: float) -> None:

@@ -26,7 +26,8 @@ class MonthRun:
         self.workloads = [ShopWorkload(seed, tenant) for tenant in ORDERS_PER_DAY]
         self.sender = SpanSender(deployment, self.ledger)
         self.events = EventSchedule(deployment, self.ledger, seed)
-        self.resources = ResourceHistory(deployment)
+        self.days = max(DAYS, self.events.first_day_without_moved_partitions())
+        self.resources = ResourceHistory(deployment, self.days)
         self.alerts = AlertHistory(deployment)
         self.query_random = random.Random(f"queries {seed}")
         # The run continues after a wrong result, so that one fault does not hide another.
@@ -36,7 +37,7 @@ class MonthRun:
     def run(self) -> None:
         self.deployment.start()
         lifecycle.set_retention_rules(self.deployment)
-        for day in range(DAYS):
+        for day in range(self.days):
             self._run_day(day)
         for failure in [*self.resources.exceeded_limits.values(), *self.resources.find_growth()]:
             self._fail(failure)
