@@ -1,5 +1,5 @@
 //! Authentication and authorization: users with their permissions and tenants, loaded from one file; external identity
-//! providers; and the auth middleware in front of all routes. This module knows no routes: each component declares the
+//! providers; and the auth middleware in front of all routes. Each component declares the
 //! permissions that its paths require ([`RoutePermissions`]).
 //!
 //! Without a users file, anyone may send and query spans, but admin requests require the admin token

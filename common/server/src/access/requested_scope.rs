@@ -1,9 +1,11 @@
-//! Decides which tenants and members a request reads. The rule is the same for all routes and protocols.
+//! Decides which tenants and members a request reads, for all routes and protocols.
 
+use super::MCP_TEMPO_PATH;
 use super::permissions::{AccessRequirement, Permission};
 use super::rejection::AuthRejection;
 use crate::tenancy::{
-    IgnoredTenantList, MemberSelection, QueryScope, ScopeError, TenantList, TenantRegistry, parse_tenant_list,
+    AmbiguousName, IgnoredTenantList, MemberSelection, QueryScope, ScopeError, TenantList, TenantRegistry,
+    parse_tenant_list,
 };
 use axum::http::{Extensions, HeaderMap, Uri};
 use common_model::ids::TenantId;
@@ -28,7 +30,7 @@ impl RequestedScope {
         if requirement == AccessRequirement::Permission(Permission::Insert) {
             return Ok(scope);
         }
-        match parse_tenant_list(headers, known).map_err(AuthRejection::invalid)? {
+        match parse_tenant_list(headers, known, ambiguous_name_at(uri.path())).map_err(AuthRejection::invalid)? {
             TenantList::Absent => {}
             TenantList::Ignored => scope.has_ignored_list = true,
             TenantList::Tenants(tenants) => scope.tenants = tenants,
@@ -53,5 +55,46 @@ impl RequestedScope {
                 members: self.members.clone(),
             });
         }
+    }
+}
+
+/// Released clients rely on both meanings: Tempo's API splits every name, and the other APIs accept names with a `|`.
+fn ambiguous_name_at(path: &str) -> AmbiguousName {
+    let is_tempo_api = path.starts_with("/select/tempo/") || path.starts_with("/tempopb.StreamingQuerier/");
+    if is_tempo_api && path != MCP_TEMPO_PATH {
+        AmbiguousName::IsList
+    } else {
+        AmbiguousName::IsTenant
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tenancy::resolve_tenant;
+    use axum::http::HeaderValue;
+
+    #[test]
+    fn only_the_tempo_api_splits_the_name_of_a_tenant() {
+        let file = r#"tenant = [
+            { id = "1", names = ["a"] },
+            { id = "2", names = ["b"] },
+            { id = "3", names = ["a|b"] },
+        ]"#;
+        let known: TenantRegistry = file.parse().unwrap();
+        let mut headers = HeaderMap::new();
+        headers.insert("x-scope-orgid", HeaderValue::from_static("a|b"));
+        let listed_at = |path| {
+            let uri = Uri::from_static(path);
+            let scope = RequestedScope::parse(AccessRequirement::MultiTenantSelect, &uri, &headers, Some(&known));
+            scope.unwrap().tenants
+        };
+        for path in ["/select/tempo/api/search", "/tempopb.StreamingQuerier/Search"] {
+            assert_eq!(listed_at(path), [TenantId::new(1, 0), TenantId::new(2, 0)], "{path}");
+        }
+        for path in ["/select/logsql/query", "/select/jaeger/api/traces", MCP_TEMPO_PATH] {
+            assert!(listed_at(path).is_empty(), "{path}");
+        }
+        assert_eq!(resolve_tenant(&headers, Some(&known)), Ok(Some(TenantId::new(3, 0))));
     }
 }

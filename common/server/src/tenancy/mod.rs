@@ -15,7 +15,7 @@ pub use file::{ByteRateError, TenantLimits, TenantRegistry, TenantsFileError};
 pub use headers::{
     ACCOUNT_HEADER, IgnoredTenantList, PROJECT_HEADER, TENANT_HEADERS, TenantError, resolve_tenant, tenant_from_headers,
 };
-pub(crate) use headers::{TenantList, parse_tenant_list};
+pub(crate) use headers::{AmbiguousName, TenantList, parse_tenant_list};
 pub use limiter::{LimitReached, TenantLimiter, TenantQueryPermit};
 pub use pattern::{TenantPattern, TenantPatternError};
 pub use rates::ClusterRateUsage;
