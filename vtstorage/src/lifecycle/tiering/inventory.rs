@@ -103,11 +103,20 @@ impl TieringService {
         let outcome = usage_result.and(index_result.map_err(TieringError::from));
         // A predecessor may have replaced the missing objects. A real loss is reported after the adoption.
         let may_be_outdated = awaits_listing || self.first_outdated_partition(&snapshot.tiering).is_some();
-        let outcome = match outcome {
-            Err(error) if may_be_outdated && error.is_data_loss() => Ok(()),
-            outcome => outcome,
+        let is_data_loss = outcome.as_ref().is_err_and(TieringError::is_data_loss);
+        let outcome = if is_data_loss && (may_be_outdated || self.have_runs_changed(&all_runs).await) {
+            Ok(())
+        } else {
+            outcome
         };
         (inventory.runs, inventory.refreshed_at) = (all_runs, outcome.is_ok().then(Instant::now));
         outcome
+    }
+
+    /// True if `runs` are known to be outdated. A node that is catching up with the Raft log sees runs that have since
+    /// been deleted. The next round checks the current ones.
+    async fn have_runs_changed(&self, runs: &[RunDescriptor]) -> bool {
+        let latest = self.metadata.latest_snapshot().await;
+        latest.is_ok_and(|latest| runs_of_all_variants(&latest.tiering, |_| true, None) != runs)
     }
 }
