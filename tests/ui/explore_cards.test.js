@@ -55,11 +55,12 @@ const INCIDENTS = [
 /** @param {Finding[]} findings @param {{ width: number, height: number }} viewport */
 async function openWith(findings, viewport = LAPTOP) {
   const page = await browser.page('services', { context: { viewport } });
-  const json = { findings, more: 0, from: '0', judged: 9, unknown: 0, lacks_waits: false, lacks_call_graph: false, sampled: true };
-  await page.route(/logsql\/findings/, (route) => route.fulfill({ json }));
-  const analyzed = page.waitForResponse(/depth=full/);
+  const json = { findings, more: 0, from: '0', judged: 9, unknown: 0, lacks_waits: false, lacks_call_graph: false };
+  await page.route(/depth=first/, (route) => route.fulfill({ json }));
+  await page.route(/depth=full/, (route) => route.fulfill({ json: { ...json, sampled: true } }));
   await page.goto(new URL('./', page.url()).href);
-  await analyzed;
+  // The full analysis replaces the cards of the quick one.
+  await page.getByText('partly from a sample').waitFor({ state: 'attached' });
   const cards = page.getByRole('region', { name: 'Anomalies' }).getByRole('link');
   await cards.first().waitFor();
   return { page, cards };

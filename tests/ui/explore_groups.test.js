@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { openBrowser } from './support/browser.js';
+import { hold, openBrowser, waitUntilStable } from './support/browser.js';
 import { send } from './support/otlp.js';
 import { startServer } from './support/server.js';
 
@@ -97,6 +97,41 @@ test('the derived fields are offered for grouping', async () => {
   const page = await visit('?tab=groups&by=name');
   await page.getByRole('button', { name: 'and by' }).click();
   for (const name of ['operation', 'peer', 'error']) await page.getByRole('option', { name: `derived ${name}` }).waitFor();
+});
+
+for (const [params, name] of /** @type {const} */ ([
+  ['tab=groups&by=name', 'and by'],
+  ['tab=traces', 'Add a column'],
+  ['tab=traces', 'Download'],
+  ['tab=traces', 'a range …'],
+  ['q=name:=report', 'name = report'],
+])) {
+  test(`the menu "${name}" stays open when the span type is detected, and is redrawn after it closes`, async () => {
+    const page = await visit('compare');
+    // Only the detector searches for client spans, or for spans of the other types.
+    const release = await hold(page, (url) => /kind:=3|!\(/.test(url.searchParams.get('query') ?? ''));
+    await page.goto(`${server.url}/ui/?${params}`);
+    await page.locator('.chart.durations').waitFor({ state: 'attached' });
+    await page.getByRole('button', { name, exact: true }).click();
+    const opener = await page.locator('button[aria-expanded=true]').elementHandle();
+    release();
+    await page.getByRole('heading', { name: /\d (entry )?spans$/ }).waitFor();
+    await waitUntilStable(page);
+    assert.equal(await page.locator(':popover-open :focus').count(), 1);
+    await page.mouse.click(1, 1);
+    await page.waitForFunction((button) => !button?.isConnected, opener);
+    await page.close();
+  });
+}
+
+test('Back closes a menu, which would keep the previous result on the screen', async () => {
+  const page = await visit('?tab=groups&of=roots');
+  const remove = page.getByRole('button', { name: 'Remove second field' });
+  await remove.click();
+  await page.getByRole('button', { name: 'and by' }).click();
+  await page.locator(':popover-open').waitFor();
+  await page.goBack();
+  await remove.waitFor();
 });
 
 test('a hand-written query runs on all spans, unless the user selects a span type', async () => {

@@ -3,33 +3,14 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, before, test } from 'node:test';
-import { openBrowser, pathAtRoot, server, waitUntilStable } from './support/browser.js';
+import { hold, openBrowser, pathAtRoot, server, waitUntilStable } from './support/browser.js';
 import { PLANTED } from './support/corpus.js';
 import { send } from './support/otlp.js';
-
-/** @typedef {import('playwright-core').Page} Page */
 
 /** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
 before(async () => void (browser = await openBrowser()));
 after(() => browser.close());
-
-/**
- * Delays matching requests of a page.
- * @param {Page} page
- * @param {string | RegExp} url
- * @param {string} [text] Only requests that contain this string
- * @returns {Promise<() => void>} Releases the requests
- */
-async function hold(page, url, text = '') {
-  let release = () => {};
-  const released = new Promise((resolve) => (release = () => resolve(null)));
-  await page.route(url, async (route) => {
-    if (!text || route.request().postData()?.includes(text)) await released;
-    await route.fallback();
-  });
-  return release;
-}
 
 test('after Back, a pending response does not change the charts', async () => {
   const [from, to] = [Date.now() - 3_600_000, Date.now()].map((time) => new Date(time).toISOString());

@@ -491,12 +491,15 @@ test('hiding a service does not affect others, whatever characters their names h
     .waitFor();
 });
 
-test('a recent trace reloads as spans arrive', async () => {
+test('a recent trace reloads as spans arrive, and keeps the text typed in a menu', async () => {
   const trace = randomBytes(16).toString('hex');
   const [first, second] = ['00000000000000a1', '00000000000000a2'];
   await send(server, [{ trace, id: first, service: 'shop', name: 'GET /now', kind: 2, start: Date.now() - 1000, duration: 900 }]);
   const page = await browser.page(pathAtRoot(trace));
   await page.getByText('Still arriving').waitFor();
+  await page.getByRole('button', { name: 'Compare with another trace' }).click();
+  const field = page.getByRole('textbox', { name: 'ID of another trace' });
+  await field.fill('abc');
   await send(server, [
     { trace, id: second, parent: first, service: 'cart', name: 'came later', kind: 2, start: Date.now() - 900, duration: 100 },
   ]);
@@ -504,6 +507,9 @@ test('a recent trace reloads as spans arrive', async () => {
     .getByRole('row', { name: /came later/ })
     .waitFor();
   await page.getByText('1 span arrived since you opened it').waitFor();
+  assert.equal(await field.inputValue(), 'abc');
+  await page.keyboard.press('Escape');
+  await page.locator('.trace-facts', { hasText: '2 spans' }).waitFor();
 });
 
 test('details are unchanged when a span with an earlier start arrives', async () => {

@@ -157,6 +157,23 @@ export async function waitUntilStable(page) {
   assert.fail('the page does not come to rest');
 }
 
+/**
+ * Delays matching requests of a page.
+ * @param {Page} page
+ * @param {string | RegExp | ((url: URL) => boolean)} url
+ * @param {string} [text] Only requests that contain this string
+ * @returns {Promise<() => void>} Releases the requests
+ */
+export async function hold(page, url, text = '') {
+  let release = () => {};
+  const released = new Promise((resolve) => (release = () => resolve(null)));
+  await page.route(url, async (route) => {
+    if (!text || route.request().postData()?.includes(text)) await released;
+    await route.fallback();
+  });
+  return release;
+}
+
 /** The menu has "Sign out" only if the user was known when it was opened. @param {Page} page */
 export async function openUserMenu(page) {
   for (const deadline = Date.now() + WAIT_TIMEOUT_MS; ; await page.keyboard.press('Escape')) {

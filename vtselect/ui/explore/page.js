@@ -5,7 +5,7 @@ import { setParams, getParam, onUrlChange } from '../shared/address.js';
 import { setChildren, icon, make } from '../shared/dom.js';
 import { bindKeys } from '../shared/keys.js';
 import { button, loadFailedNotice } from '../shared/notice.js';
-import { popupItem, popup } from '../shared/popup.js';
+import { drawAfterPopups, popupItem, popup } from '../shared/popup.js';
 import { AsyncPanel } from '../shared/panel.js';
 import { SERVICE } from '../shared/logsql.js';
 import { refreshCount } from '../shared/refresh.js';
@@ -142,7 +142,7 @@ function openLogsQl(root, signal, colorsAssigned) {
           },
         )),
     );
-    ifChanged('select', [base, query.select], () => setChildren(select, selectLine(query)));
+    ifChanged('select', [base, query.select], () => drawAfterPopups(select, () => setChildren(select, selectLine(query))));
     const compared = [base, getParam('compare')];
     ifChanged('earlier', compared, () => showEarlierSummary(earlierPanel, query));
     ifChanged('tools', ['chart', 'compare'].map(getParam), () => setChildren(overlays.tools, chartTools()));

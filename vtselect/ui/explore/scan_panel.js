@@ -5,6 +5,7 @@ import { make, setChildren } from '../shared/dom.js';
 import { formatPercent, pluralize } from '../shared/format.js';
 import { button, errorNotice, partialNote } from '../shared/notice.js';
 import { DIM_DELAY_MS } from '../shared/panel.js';
+import { drawAfterPopups } from '../shared/popup.js';
 import { formatDateTime, formatZone } from '../shared/time.js';
 
 /** @typedef {'running' | 'stopped' | 'failed' | 'done'} ScanState */
@@ -114,9 +115,14 @@ export class ScanPanel {
 
   /** @param {HTMLElement | false} [problem] */
   #update(problem = false) {
+    this.element.removeAttribute('aria-busy');
+    drawAfterPopups(this.element, () => this.signal.aborted || this.#render(problem));
+  }
+
+  /** @param {HTMLElement | false} problem */
+  #render(problem) {
     const { scan } = this;
     const hadFocus = this.element.contains(document.activeElement);
-    this.element.removeAttribute('aria-busy');
     // Drawn first, so that a focused button of the previous list finds its replacement.
     this.draw(this.body, this);
     if (this.body.parentNode !== this.element) setChildren(this.element, this.#status, this.#note, this.body, this.#footer);

@@ -6,6 +6,7 @@ import { setChildren, icon, make, requireElement } from '../shared/dom.js';
 import { count, pluralize, duration, bidiIsolate } from '../shared/format.js';
 import { operationLabel } from '../shared/names.js';
 import { button } from '../shared/notice.js';
+import { drawAfterPopups } from '../shared/popup.js';
 import { bindRowKeys } from '../shared/rows.js';
 import { announce } from '../shared/toast.js';
 import { formatDateTime, formatZone, toIso } from '../shared/time.js';
@@ -81,7 +82,7 @@ class TraceList {
   draw(body, isSlow) {
     const { traces, isDone, hasAll, partial } = this.scan;
     if (traces.length === 0) {
-      setChildren(this.head);
+      this.#drawHead();
       setChildren(body, isDone && emptyState(this.query, this.signal, partial));
       return;
     }
@@ -130,10 +131,13 @@ class TraceList {
   }
 
   #drawHead() {
+    drawAfterPopups(this.head, () => setChildren(this.head, this.scan.traces.length > 0 && this.#headContent()));
+  }
+
+  #headContent() {
     const [a, b] = [...this.#checked];
     const shown = this.#rows.size;
-    setChildren(
-      this.head,
+    return [
       make(
         'span',
         { class: 'second' },
@@ -153,7 +157,7 @@ class TraceList {
       make('span', { class: 'push' }),
       downloadButton('traces', () => this.scan.traces.map(downloadRow)),
       copyQueryButton(async () => ({ query: await listFilter(this.query), scope: this.query })),
-    );
+    ];
   }
 
   #header() {

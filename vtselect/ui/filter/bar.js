@@ -3,7 +3,7 @@
 import { setParams, getParam, pagePath, onUrlChange } from '../shared/address.js';
 import { setChildren, icon, make } from '../shared/dom.js';
 import { bindKeys } from '../shared/keys.js';
-import { popupItem, popup } from '../shared/popup.js';
+import { drawAfterPopups, popupItem, popup } from '../shared/popup.js';
 import { refreshNow } from '../shared/time.js';
 import { fieldLabel } from './fields.js';
 import { FilterField } from './field.js';
@@ -84,7 +84,7 @@ export function filterBar(config, signal) {
     );
   };
   draw();
-  onUrlChange(draw, signal);
+  onUrlChange(() => drawAfterPopups(chips, draw), signal);
   bindKeys('Filter', [{ keys: '/', description: 'Add a filter', run: () => field.input.focus() }], signal);
   return make('div', { class: 'filter' }, chips, field.element);
 }

@@ -4,6 +4,7 @@ import { serverInfo } from './about.js';
 import { ApiError } from './api.js';
 import { setChildren, make } from './dom.js';
 import { button, errorNotice, partialNote } from './notice.js';
+import { drawAfterPopups, popupsClosed } from './popup.js';
 
 export const DIM_DELAY_MS = 200;
 const PROGRESS_DELAY_MS = 3000;
@@ -45,7 +46,7 @@ export class AsyncPanel {
     if (!this.#endPause) return;
     this.#clearStatus();
     // The content belongs to an earlier query.
-    setChildren(this.body);
+    drawAfterPopups(this.body, () => this.#endPause && setChildren(this.body));
     setChildren(
       this.#note,
       make(
@@ -69,6 +70,7 @@ export class AsyncPanel {
 
   /**
    * Loads and draws a result. The old content stays until then, and is grayed out after a short delay.
+   * While a popup is open in the old content, the result or error waits.
    * @template T
    * @param {(signal: AbortSignal) => Promise<T>} load A result with `partial: true` gets a warning above it
    * @param {(answer: T, body: HTMLElement) => void} draw
@@ -93,7 +95,13 @@ export class AsyncPanel {
       });
     };
     try {
-      const result = await load(controller.signal);
+      const result = await load(controller.signal).finally(() => {
+        if (controller.signal.aborted) return undefined;
+        stopProgress();
+        // Screen readers may skip a popup in a busy element.
+        this.element.removeAttribute('aria-busy');
+        return popupsClosed(this.body);
+      });
       if (controller.signal.aborted) return resumed;
       this.#clearStatus();
       if (result && typeof result === 'object' && 'partial' in result && result.partial === true) setChildren(this.#note, partialNote());

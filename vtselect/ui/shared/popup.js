@@ -32,6 +32,41 @@ export function popup(button, content, label = '') {
   return button;
 }
 
+/** @param {ParentNode} root @returns {HTMLElement | null} */
+const openPopupIn = (root) => root.querySelector(':popover-open');
+
+/** Resolves once no popup is open in the element. @param {Element} element @returns {Promise<void>} */
+export function popupsClosed(element) {
+  return new Promise((resolve) => {
+    if (!openPopupIn(element)) return resolve();
+    // Every closed popup leaves the document, but one that is removed with its parent fires no toggle event.
+    const observer = new MutationObserver(() => {
+      if (openPopupIn(element)) return;
+      observer.disconnect();
+      resolve();
+    });
+    observer.observe(document, { subtree: true, childList: true });
+  });
+}
+
+/** @type {WeakMap<Element, () => void>} */
+const latestDraws = new WeakMap();
+
+/**
+ * Redraws an element without discarding a popup that is open in it: at once if there is none, otherwise when it closes. A later call
+ * replaces one that is waiting. Any redraw that the user did not trigger needs this, if the element has a popup.
+ * @param {Element} element
+ * @param {() => void} draw
+ */
+export function drawAfterPopups(element, draw) {
+  latestDraws.set(element, draw);
+  if (openPopupIn(element)) void popupsClosed(element).then(() => latestDraws.get(element) === draw && draw());
+  else draw();
+}
+
+// After Back or Forward, a popup would act on the previous state and keep it on the screen.
+if (typeof window !== 'undefined') window.addEventListener('popstate', () => openPopupIn(document)?.hidePopover());
+
 /** Positions the popup below the button, within the window. @param {HTMLElement} panel @param {Element} button */
 export function positionBelow(panel, button) {
   const rect = button.getBoundingClientRect();

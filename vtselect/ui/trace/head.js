@@ -9,7 +9,7 @@ import { setChildren, icon, make } from '../shared/dom.js';
 import { count, pluralize, duration } from '../shared/format.js';
 import { operationLabel } from '../shared/names.js';
 import { button } from '../shared/notice.js';
-import { popup } from '../shared/popup.js';
+import { drawAfterPopups, popup } from '../shared/popup.js';
 import { copyText, showToast } from '../shared/toast.js';
 import { onTimeZoneChange } from '../shared/settings.js';
 import { formatDateTime, formatZone } from '../shared/time.js';
@@ -74,7 +74,7 @@ export function traceHeader(view, options) {
       () => {},
     );
   };
-  view.watch(['model'], draw);
+  view.watch(['model'], () => drawAfterPopups(element, () => options.signal.aborted || draw()));
   onTimeZoneChange(draw, options.signal);
   serverInfo().then(({ links }) => {
     const { trace } = view.model;
