@@ -5,6 +5,7 @@ use crate::connection::NodeHttpClient;
 use crate::{CliError, backup, requests};
 use common_server::api::admin::AdminEffectResponse;
 use common_server::api::tiering::BucketStatusResponse;
+use std::io::{self, Write as _};
 
 /// Describes the effect. It is a dry run unless `is_confirmed` is true. Each part can be repeated.
 pub(crate) async fn run(client: &NodeHttpClient, addrs: &[String], is_confirmed: bool) -> Result<String, CliError> {
@@ -16,6 +17,7 @@ pub(crate) async fn run(client: &NodeHttpClient, addrs: &[String], is_confirmed:
     if !is_confirmed {
         return Ok(preview.join("\n"));
     }
+    report_progress("Checking that the original deployment has stopped. This waits for its leases (30s by default).");
     // A dry run does not wait for leases, so the first part must be one that fails while the original runs. Without tiered
     // storage, only the backups have a lease.
     let (first, second) = if has_bucket(client, addrs).await? {
@@ -30,11 +32,20 @@ pub(crate) async fn run(client: &NodeHttpClient, addrs: &[String], is_confirmed:
         )
     };
     match second {
-        Ok(second) => Ok(format!("{first}\n{second}")),
+        Ok(second) => {
+            // The node describes a dry run in the same words.
+            report_progress("The takeover has finished.");
+            Ok(format!("{first}\n{second}"))
+        }
         Err(error) => Err(CliError::PartialFailure(format!(
             "{first}\nThis was applied, but the rest has failed, so repeat the command: {error}"
         ))),
     }
+}
+
+fn report_progress(message: &str) {
+    // A failed write to stderr must not stop the takeover.
+    let _ = writeln!(io::stderr(), "{message}");
 }
 
 async fn has_bucket(client: &NodeHttpClient, addrs: &[String]) -> Result<bool, CliError> {

@@ -149,7 +149,12 @@ fn one_command_takes_over_a_deployment_without_a_bucket() {
         .start();
     assert_fails(&run(&restored, "take-over"), "Run again with --yes");
     for _ in 0..2 {
-        run_ok(&restored, "take-over --yes");
+        let finished = run(&restored, "take-over --yes");
+        assert!(finished.status.success(), "{finished:?}");
+        for progress in ["waits for its leases", "The takeover has finished"] {
+            assert!(finished.stderr.contains(progress), "{finished:?}");
+            assert!(!finished.stdout.contains(progress), "{finished:?}");
+        }
     }
     run_ok(&restored, "backup create new --keep-last 1");
     assert_eq!(listed(&restored), ["new:complete"]);

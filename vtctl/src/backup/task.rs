@@ -53,6 +53,7 @@ pub(super) async fn run_task<T: DeserializeOwned>(
             reported_at = Instant::now();
             let progress = match status.total_bytes {
                 0 if operation == "upload" => "counting spans, or waiting for the backup location".to_owned(),
+                0 if operation == "take-over" => "waiting for a lease to expire, or for the backup location".to_owned(),
                 0 => "waiting for the backup location".to_owned(),
                 total => format!("{} of {}", format_size(status.done_bytes), format_size(total)),
             };

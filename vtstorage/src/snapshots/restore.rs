@@ -184,8 +184,9 @@ fn no_snapshot_error(from: &Path, error: &io::Error) -> io::Error {
     candidates.truncate(MAX_SUGGESTED_SNAPSHOTS);
     let hint = if candidates.is_empty() {
         format!(
-            "a snapshot directory contains the file {MANIFEST_FILE}. For a backup from `vtctl backup create`, use \
-             file:///FOLDER/NAME"
+            "a value that is not a URL must be a snapshot directory, which contains the file {MANIFEST_FILE}. For a \
+             backup from `vtctl backup create`, use its --backup.url followed by its name or `latest`, such as \
+             s3://BUCKET/PREFIX/latest or file:///FOLDER/NAME"
         )
     } else {
         format!("did you mean {}?", candidates.join(" or "))
@@ -253,6 +254,14 @@ mod tests {
         match StagedRestore::begin(path, mode)? {
             Some(staged) => super::restore(staged, from).await,
             None => Ok(()),
+        }
+    }
+
+    #[test]
+    fn error_for_a_bare_backup_name_shows_the_url_form() {
+        let error = no_snapshot_error(Path::new("latest"), &io::Error::from(io::ErrorKind::NotFound)).to_string();
+        for expected in ["not a URL", "s3://BUCKET/PREFIX/latest"] {
+            assert!(error.contains(expected), "{error}");
         }
     }
 
