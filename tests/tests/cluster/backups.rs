@@ -134,9 +134,15 @@ mod long {
         cluster
     }
 
-    fn count_reader_switches(cluster: &Cluster) -> usize {
-        let count = |node: &Server| node.log().matches("queries have switched to other replicas").count();
-        cluster.storage.iter().map(count).sum()
+    /// Waits for the last change of the cluster state after a join, because all snapshots must share its version.
+    /// `vtctl` would retry instead.
+    fn wait_for_final_state(cluster: &Cluster) {
+        cluster.wait_until_rebalanced();
+        cluster.wait("the new replicas are verified", || {
+            let verification = &cluster.status("/cluster/status")["verification"];
+            verification["round"].as_u64() > Some(0) && verification["progress"].is_null()
+        });
+        wait_for_same_state_version(cluster);
     }
 
     #[test]
@@ -152,21 +158,12 @@ mod long {
         };
         run(&["transfers", "pause", "--yes"], &addr);
         run(&["snapshot", "create", "during"], &addr);
-        let earlier_switches = count_reader_switches(&cluster);
         run(&["transfers", "resume"], &addr);
 
-        // The source nodes drop the transferred spans after the target's snapshot and before their own.
-        cluster.wait("all transfers are complete", || {
-            cluster.status("/cluster/transfers")["slots_left"] == 0
-        });
-        // This is the last change of the cluster state, whose version all snapshots must share.
-        cluster.wait("the new node serves reads", || {
-            count_reader_switches(&cluster) > earlier_switches
-        });
-        wait_for_same_state_version(&cluster);
+        // The source nodes have dropped the transferred spans, so the restore needs the target's snapshot.
+        wait_for_final_state(&cluster);
         prepare_all(&cluster, "after");
         let version = create_snapshot(&cluster.storage[3], "after");
-        cluster.wait_until_rebalanced();
         for node in &cluster.storage[..3] {
             assert_eq!(create_snapshot(node, "after"), version);
         }
@@ -233,8 +230,7 @@ mod long {
         let cluster = start_rebalancing_cluster(&load);
         prepare_all(&cluster, "night");
         create_snapshot(&cluster.storage[3], "night");
-        cluster.wait_until_rebalanced();
-        wait_for_same_state_version(&cluster);
+        wait_for_final_state(&cluster);
         for node in &cluster.storage[..3] {
             create_snapshot(node, "night");
         }
