@@ -33,13 +33,24 @@ step() {
   printf '%5d s  %s%s\n' $((SECONDS - start)) "$name" "$verdict" | tee -a "$scratch/times"
 }
 
+# Test clusters have the default disk limits, and other files on the disk count toward them.
+warn_if_disk_is_full() {
+  local percent
+  percent=$(df --output=pcent "$scratch" 2>/dev/null | tr -dc 0-9) || return 0
+  [ "${percent:-0}" -lt 80 ] ||
+    printf 'The disk with the test data is %s %% full, which can stop rebalancing in tests. Free some space, or set TMPDIR.\n' "$percent"
+}
+
 finish() {
   local status=$? verdict=passed
   printf '\n== Skipped tests\n'
   scripts/skipped-tests.sh "$TEST_SKIP_LOG" || status=1
   printf '\n== Step times\n'
   cat "$scratch/times"
-  [ "$status" = 0 ] || verdict=FAILED
+  if [ "$status" != 0 ]; then
+    verdict=FAILED
+    warn_if_disk_is_full
+  fi
   printf '%5d s  total: %s\n' "$SECONDS" "$verdict"
   rm -rf "$scratch"
   exit "$status"

@@ -1,5 +1,5 @@
 """Processes started from the rendered manifests form a cluster that ingests and returns spans. Each pod has its own loopback address; only
-host names are replaced."""
+host names and disk limits are replaced."""
 
 import json
 import os
@@ -28,6 +28,13 @@ def otlp(first, spans):
     return json.dumps({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": made}]}]}).encode()
 
 
+def without_disk_limits(pod):
+    """A real pod has its own volume. These share the host's disk, whose other files would count and could prevent a drain."""
+    limits = ("--retention.maxDiskUsagePercent=", "--cluster.maxDiskUsagePercent=")
+    others = [flag for flag in pod["args"] if not flag.startswith(limits)]
+    return pod | {"args": [*others, *(f"{limit}0" for limit in limits)]}
+
+
 class Cluster:
     """The pods of a release."""
 
@@ -44,7 +51,7 @@ class Cluster:
         replicas = find(objects, "StatefulSet", "vtstorage")["spec"]["replicas"]
         peers = self.ips(replicas)
         for ordinal in range(len(self.storage), replicas):
-            pod = container(objects, "StatefulSet", "vtstorage")
+            pod = without_disk_limits(container(objects, "StatefulSet", "vtstorage"))
             self.storage.append(Pod(pod, peers[ordinal], self.directory, ordinal, peers))
         while len(self.storage) > replicas:
             pod = self.storage.pop()
