@@ -6,7 +6,7 @@ use super::lower::EvalSteps;
 use super::series::PromqlSeries;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
-use common_plan::contract::{QueryCaveats, QueryError};
+use common_plan::contract::{CaveatReason, QueryCaveats, QueryError};
 use std::fmt::{self, Display, Formatter};
 use std::io::Write as _;
 use vtselect_runner::http::{JSON_CONTENT_TYPE, ResponseRenderer, ResponseWriter, json};
@@ -25,8 +25,31 @@ pub(super) async fn render_success(
     caveats: &QueryCaveats,
     write: impl FnOnce(&mut ResponseWriter) -> Result<(), QueryError> + Send + 'static,
 ) -> Result<Response, QueryError> {
-    let partial = caveats.is_partial();
-    let end = envelope_end(&caveats.messages());
+    render_envelope(renderer, caveats.is_partial(), &caveats.messages(), write).await
+}
+
+/// Like [`render_success`], for series, labels or exemplars. They have no numbers that sampling rates could affect.
+pub(super) async fn render_list(
+    renderer: ResponseRenderer,
+    caveats: &QueryCaveats,
+    write: impl FnOnce(&mut ResponseWriter) -> Result<(), QueryError> + Send + 'static,
+) -> Result<Response, QueryError> {
+    let warnings: Vec<String> = caveats
+        .list()
+        .into_iter()
+        .filter(|caveat| !matches!(caveat.reason, CaveatReason::Sampled | CaveatReason::SamplingWeights))
+        .map(|caveat| caveat.message)
+        .collect();
+    render_envelope(renderer, caveats.is_partial(), &warnings, write).await
+}
+
+async fn render_envelope(
+    renderer: ResponseRenderer,
+    partial: bool,
+    warnings: &[String],
+    write: impl FnOnce(&mut ResponseWriter) -> Result<(), QueryError> + Send + 'static,
+) -> Result<Response, QueryError> {
+    let end = envelope_end(warnings);
     let body = renderer.render(move |out| {
         out.append(&envelope_start(partial))?;
         write(out)?;

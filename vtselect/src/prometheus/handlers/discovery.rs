@@ -10,7 +10,7 @@ use crate::prometheus::metric::{
 use crate::prometheus::parser::parse_query;
 use crate::prometheus::quiet_series::QuietSeriesLookback;
 use crate::prometheus::request::PromApiRequest;
-use crate::prometheus::response::{render_success, write_labels};
+use crate::prometheus::response::{render_list, write_labels};
 use crate::prometheus::selection::{KeptLabels, MetricSelection, SelectionWindowFunction};
 use crate::prometheus::selector::{MatchedMetric, resolve_match_param, series_name};
 use crate::prometheus::series::label_value;
@@ -91,7 +91,7 @@ pub(in crate::prometheus) async fn series(
     session.report_labels();
     let renderer = session.renderer();
     caveats.include(&session.finish());
-    let response = render_success(renderer, &caveats, move |out| {
+    let response = render_list(renderer, &caveats, move |out| {
         out.array(found.iter().take(limit), |out, labels| {
             write_labels(out.buffer(), labels);
             Ok(())
@@ -234,7 +234,7 @@ async fn string_list_response(
     strings: BTreeSet<String>,
     limit: usize,
 ) -> Result<Response, PromApiError> {
-    let response = render_success(renderer, caveats, move |out| {
+    let response = render_list(renderer, caveats, move |out| {
         out.array(strings.iter().take(limit), |out, text| {
             json::string(out.buffer(), text);
             Ok(())

@@ -7,7 +7,7 @@ use crate::prometheus::label::SeriesLabels;
 use crate::prometheus::lower::{EvalSteps, lower};
 use crate::prometheus::parser::parse_query;
 use crate::prometheus::request::PromApiRequest;
-use crate::prometheus::response::{render_success, write_array, write_labels, write_number};
+use crate::prometheus::response::{render_list, write_array, write_labels, write_number};
 use crate::prometheus::selection::{KeptLabels, MetricSelection};
 use crate::prometheus::session::PromqlSession;
 use crate::prometheus::warnings::check_query;
@@ -63,7 +63,7 @@ pub(in crate::prometheus) async fn exemplars(
     session.report_labels();
     let renderer = session.renderer();
     let caveats = session.finish();
-    let response = render_success(renderer, &caveats, move |out| {
+    let response = render_list(renderer, &caveats, move |out| {
         out.array(&found, |out, (series, spans)| {
             let out = out.buffer();
             out.extend_from_slice(b"{\"seriesLabels\":");
