@@ -115,6 +115,29 @@ def hourly_counts(previous: Deployment, request: str) -> Outcome:
     return outcome
 
 
+def with_unprefixed_labels(previous: Deployment, request: str) -> Outcome:
+    outcome = previous.send(request)
+    if outcome.status == 200:
+        names = outcome.content["data"]
+        outcome.content["data"] = sorted({*names, *(re.sub("^(client|server)_", "", name) for name in names)})
+    return outcome
+
+
+def overlapping_traces(previous: Deployment, request: str) -> Outcome:
+    """Searches from a minute earlier, which is longer than any trace, and omits those that ended before the range."""
+    start = int(re.findall(r"&start=(\d+)&", request)[0])
+    outcome = previous.send(request.replace(f"&start={start}&", f"&start={start - 60}&"))
+    if outcome.status != 200:
+        return outcome
+    traces = [
+        trace
+        for trace in outcome.content["traces"]
+        if int(trace["startTimeUnixNano"]) + trace.get("durationMs", 0) * 10**6 >= start * 10**9
+    ]
+    return Outcome(200, {"traces": traces})
+
+
+DURING_LONG_CALL = max(CALLS, key=lambda call: call.client_ms).start_nanos // 10**9 + 1
 SELECTOR = r"\w*\{[^}]*\}"
 WINDOW_WARNING = (
     "the result would depend on the absolute value of a counter, so each selector counts the spans of the hour before it is "
@@ -144,6 +167,18 @@ CORRECTIONS = (
         pattern=r"logsql/(?!corrected_query).*[?&]extra_label=",
         example="logsql/query?query=*&limit=1&extra_label=a=b",
         expect=lambda previous, request: Outcome(422 if request.startswith("logsql/stats_query") else 400),
+    ),
+    Correction(
+        reason="Attribute labels of the service graph also work without a prefix, so those names are listed too.",
+        pattern=r"prometheus/api/v1/labels\?.*traces_service_graph",
+        example="prometheus/api/v1/labels?match[]=traces_service_graph_request_total&start=$start&end=$end",
+        expect=with_unprefixed_labels,
+    ),
+    Correction(
+        reason="A search missed the traces that were already running at the start of its range.",
+        pattern=r"tempo/api/search\?(tags|minDuration)=.*&start=\d+&",
+        example=f"tempo/api/search?minDuration=1s&start={DURING_LONG_CALL}&end={DURING_LONG_CALL + 600}&limit=1000",
+        expect=overlapping_traces,
     ),
 )
 
