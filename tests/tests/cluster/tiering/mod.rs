@@ -174,6 +174,10 @@ impl TieringFixture {
     /// Fails if no complete responses are available now. Panics if they differ from `expected`.
     fn check(&self, select: &Client, expected: &ApiResponses) -> Result<(), String> {
         for (found, expected) in self.query_all(select, 10)?.iter().zip(expected) {
+            // Right after a restore, a response says that it may be incomplete.
+            let (path, lines) = found;
+            let awaits_adoption = lines.iter().any(|line| line.contains("not yet adopted"));
+            ensure(!awaits_adoption, format!("{path} awaits an adoption"))?;
             assert_eq!(found, expected);
         }
         Ok(())
