@@ -36,7 +36,8 @@ step() {
 # Test clusters have the default disk limits, and other files on the disk count toward them.
 warn_if_disk_is_full() {
   local percent
-  percent=$(df --output=pcent "$scratch" 2>/dev/null | tr -dc 0-9) || return 0
+  # Unlike df's percentage, the servers count reserved blocks as used.
+  percent=$(df -P "$scratch" | awk 'NR == 2 && $2 > 0 { print int(100 - 100 * $4 / $2) }') || return 0
   [ "${percent:-0}" -lt 80 ] ||
     printf 'The disk with the test data is %s %% full, which can stop rebalancing in tests. Free some space, or set TMPDIR.\n' "$percent"
 }

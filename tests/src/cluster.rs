@@ -55,7 +55,7 @@ pub struct ClusterLayout {
     pub insert_flags: Vec<String>,
     /// Extra flags for the select nodes.
     pub select_flags: Vec<String>,
-    /// Existing data directories for the first storage nodes, if any.
+    /// Existing data directories for the first storage nodes, if any, including those that join later.
     pub data_dirs: Vec<PathBuf>,
     /// Snapshots or backup URLs to restore from, one per storage node.
     pub restore_from: Vec<PathBuf>,
@@ -150,10 +150,7 @@ impl ClusterLayout {
         let storage = start_all(storage.iter().enumerate().map(|(index, location)| {
             let options = self.storage_options(location, &peers);
             let options = self.restore_flags(index).into_iter().fold(options, ServerOptions::flag);
-            match self.data_dirs.get(index) {
-                Some(data) => options.data_dir(data),
-                None => options,
-            }
+            self.with_data_dir(options, index)
         }));
         let insert = insert
             .iter()
@@ -170,6 +167,13 @@ impl ClusterLayout {
         };
         cluster.wait_in_sync();
         cluster
+    }
+
+    fn with_data_dir(&self, options: ServerOptions, index: usize) -> ServerOptions {
+        match self.data_dirs.get(index) {
+            Some(data) => options.data_dir(data),
+            None => options,
+        }
     }
 
     fn restore_flags(&self, index: usize) -> Vec<String> {
@@ -280,8 +284,8 @@ impl Cluster {
     pub fn join(&mut self, layout: &ClusterLayout) {
         let peers: Vec<String> = self.storage.iter().map(|node| node.http_addr().to_string()).collect();
         let location = NodeLocation::on_loopback();
-        self.storage
-            .push(layout.storage_options(&location, &peers.join(",")).start());
+        let options = layout.storage_options(&location, &peers.join(","));
+        self.storage.push(layout.with_data_dir(options, peers.len()).start());
     }
 
     /// Sends an admin request to the first storage node and returns the response.

@@ -19,6 +19,8 @@ struct LoadedCluster {
     /// Declared first, so that the nodes stop before their disks are unmounted.
     cluster: Cluster,
     disks: [SmallDisk; 3],
+    /// For a node that joins. On the machine's disk, it could be short of space too.
+    spare_disk: SmallDisk,
     /// Today's spans, counted separately because a rejected request may be stored in part.
     acknowledged: Cell<u64>,
     rejected: Cell<u64>,
@@ -42,6 +44,7 @@ impl LoadedCluster {
         let mut loaded = Self {
             cluster: layout.start(),
             disks,
+            spare_disk: SmallDisk::new(600)?,
             acknowledged: Cell::new(0),
             rejected: Cell::new(0),
         };
@@ -56,6 +59,14 @@ impl LoadedCluster {
         }
         loaded.cluster.wait_in_sync();
         Some(loaded)
+    }
+
+    fn join(&mut self) {
+        let disks = self.disks.iter().chain([&self.spare_disk]);
+        self.cluster.join(&ClusterLayout {
+            data_dirs: disks.map(|disk| disk.path().join("data")).collect(),
+            ..ClusterLayout::default()
+        });
     }
 
     /// Sends spans that take a kilobyte each on disk. Returns true if they were acknowledged.
@@ -144,7 +155,7 @@ fn join_relieves_disks_that_are_three_quarters_full() {
     let fullest = |loaded: &LoadedCluster| loaded.disks.iter().map(SmallDisk::used_bytes).max().expect("disks");
     let size = fullest(&loaded) * 4 / 3;
     loaded.disks.iter().for_each(|disk| disk.resize(size));
-    loaded.cluster.join(&ClusterLayout::default());
+    loaded.join();
     loaded.cluster.wait("the old nodes have shrunk", || {
         assert!(loaded.export(1, 0));
         assert_eq!(loaded.count("old"), old_spans);
@@ -168,7 +179,7 @@ fn full_cluster_rejects_a_drain_and_recovers_when_a_node_joins() {
     let drain = json!({ "node": node.http_addr().to_string() }).to_string();
     let (status, body) = node.admin_request("/cluster/drain", "application/json", drain.as_bytes());
     assert!(status == 409 && body.contains("do not fit"), "{status}: {body}");
-    loaded.cluster.join(&ClusterLayout::default());
+    loaded.join();
     loaded.wait_for_recovery();
     assert_eq!(loaded.count("old"), old_spans);
 }
