@@ -78,7 +78,8 @@ pub(super) fn evaluate(
         },
         LoweredExpr::Scalar(series) => to_scalar(&expect_vector(eval_operand(series)?)?, steps.count),
         LoweredExpr::Relabel(function, inner) => {
-            PromqlValue::Vector(relabel::relabel_series(function, expect_vector(eval_operand(inner)?)?)?)
+            let series = expect_vector(eval_operand(inner)?)?;
+            PromqlValue::Vector(relabel::relabel_series(function, series, context)?)
         }
         LoweredExpr::Absent(labels, inner) => {
             let absent = absent(&expect_vector(eval_operand(inner)?)?, steps.count);

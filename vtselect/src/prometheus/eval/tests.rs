@@ -264,6 +264,21 @@ fn label_replace_and_label_join() {
 }
 
 #[test]
+fn nested_label_functions_cannot_grow_a_value_without_limit() {
+    // Each call makes the value 200 times longer.
+    for (function, arguments) in [
+        ("label_join", format!("''{}", ", 'service'".repeat(200))),
+        ("label_replace", format!("'{}', 'service', '(.*)'", "$1".repeat(200))),
+    ] {
+        let wrap = |input: &str| format!("{function}({input}, 'service', {arguments})");
+        let twice = wrap(&wrap("others"));
+        assert_eq!(eval_query(&twice).unwrap().len(), 2, "{function}");
+        let error = eval_query(&wrap(&twice)).map(|series| series.len()).unwrap_err();
+        assert!(error.message.contains("label value longer than"), "{}", error.message);
+    }
+}
+
+#[test]
 fn absent_returns_one_for_missing_series() {
     let absent = |labels: &[(&str, &str)], values| vec![series(labels, values)];
     for (query, expected) in [
