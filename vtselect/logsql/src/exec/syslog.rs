@@ -12,6 +12,10 @@ pub struct SyslogClock {
     pub offset: i64,
 }
 
+/// Maximum length of the id of a structured data element; RFC 5424 allows 32 bytes. The name of each parameter repeats
+/// the id, so without a limit memory would grow with the square of the input's length.
+const MAX_ELEMENT_ID_BYTES: usize = 256;
+
 const FACILITIES: [&str; 24] = [
     "kern",
     "user",
@@ -131,6 +135,9 @@ fn parse_structured_data<'t>(text: &'t str, fields: &mut SyslogFields) -> Option
 /// Parses an element, starting after its `[`, and returns the input after its `]`.
 fn parse_element<'t>(text: &'t str, fields: &mut SyslogFields) -> Option<&'t str> {
     let (id, mut rest) = text.split_at(text.find([' ', ']'])?);
+    if id.len() > MAX_ELEMENT_ID_BYTES {
+        return None;
+    }
     if rest.starts_with(']') {
         add(fields, id, "");
     }
@@ -254,6 +261,17 @@ mod tests {
         let mut expected: SyslogFields = expected.iter().map(|(a, b)| ((*a).into(), (*b).into())).collect();
         expected.sort();
         assert_eq!(found, expected, "{text}");
+    }
+
+    #[test]
+    fn an_element_with_an_oversized_id_stays_in_the_message() {
+        let clock = SyslogClock { now: 0, offset: 0 };
+        let last_field = |element: &str| parse(&format!("1 - - - - - {element}"), clock).pop().unwrap();
+        let id = "x".repeat(MAX_ELEMENT_ID_BYTES);
+        let longest = format!(r#"[{id} a="b"]"#);
+        assert_eq!(last_field(&longest), (format!("{id}.a"), "b".to_owned()));
+        let oversized = format!(r#"[{id}x a="b"]"#);
+        assert_eq!(last_field(&oversized), ("message".to_owned(), oversized));
     }
 
     #[test]
