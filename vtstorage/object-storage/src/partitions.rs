@@ -46,12 +46,12 @@ impl BucketStore {
         );
         self.client.put(&record, encode_partition_record(runs)?.into()).await?;
         needed.insert(record);
-        self.delete_objects(
-            &folder,
-            listed.difference(&needed).cloned().collect(),
-            writer.generation,
-        )
-        .await
+        let unreferenced = listed.difference(&needed).cloned().collect();
+        let deleted = self.delete_objects(unreferenced, writer.generation).await?;
+        // Another node may be writing a record right now. An abandoned one has no span data, so it can stay until the
+        // partition is deleted.
+        self.delete_unfinished(&folder, writer.generation, is_record).await?;
+        Ok(deleted)
     }
 
     /// Deletes all objects that the owner has written for a partition, up to the writer's generation.
@@ -62,10 +62,10 @@ impl BucketStore {
         let folder = paths::folder(&writer.owner, day)?;
         let listed = self.client.list_objects(&folder).await?.into_iter();
         // Delete the records first, so that no store adopts a partly deleted partition.
-        let (records, rest) =
-            listed.partition(|name| paths::parse(name).is_some_and(|(_, kind)| kind == paths::PARTITION_RECORD_KIND));
-        self.delete_objects(&folder, records, writer.generation).await?;
-        self.delete_objects(&folder, rest, writer.generation).await.map(drop)
+        let (records, rest) = listed.partition(|name| is_record(name));
+        self.delete_objects(records, writer.generation).await?;
+        self.delete_objects(rest, writer.generation).await?;
+        self.delete_unfinished(&folder, writer.generation, |_| false).await
     }
 
     /// Lists the days for which an owner has any objects, in ascending order.
@@ -142,13 +142,8 @@ impl BucketStore {
         Ok(names)
     }
 
-    /// Deletes those of the named objects in a folder whose generation is at most `max_generation`.
-    async fn delete_objects(
-        &self,
-        folder: &str,
-        mut names: Vec<String>,
-        max_generation: u64,
-    ) -> Result<usize, BucketError> {
+    /// Deletes those of the named objects whose generation is at most `max_generation`.
+    async fn delete_objects(&self, mut names: Vec<String>, max_generation: u64) -> Result<usize, BucketError> {
         names.retain(|name| has_generation_at_most(name, max_generation));
         let count = names.len();
         let client = self.client.clone();
@@ -161,10 +156,20 @@ impl BucketStore {
             .boxed()
             .try_collect::<()>()
             .await?;
+        Ok(count)
+    }
+
+    /// Calls [`remove_unfinished`] if the bucket is a directory.
+    async fn delete_unfinished(
+        &self,
+        folder: &str,
+        max_generation: u64,
+        is_kept: fn(&str) -> bool,
+    ) -> Result<(), BucketError> {
         if let Some(path) = self.client.local_path(folder) {
             let removed = self
                 .client
-                .run_blocking(move || remove_unfinished(&path, max_generation))
+                .run_blocking(move || remove_unfinished(&path, max_generation, is_kept))
                 .await?;
             removed.map_err(|error| BucketError::Request {
                 verb: "delete",
@@ -173,8 +178,12 @@ impl BucketStore {
                 detail: error.to_string(),
             })?;
         }
-        Ok(count)
+        Ok(())
     }
+}
+
+fn is_record(name: &str) -> bool {
+    paths::parse(name).is_some_and(|(_, kind)| kind == paths::PARTITION_RECORD_KIND)
 }
 
 fn has_generation_at_most(name: &str, max_generation: u64) -> bool {
@@ -183,7 +192,7 @@ fn has_generation_at_most(name: &str, max_generation: u64) -> bool {
 
 /// Cleans up a file system bucket. A killed writer leaves a file `NAME#1`, which listings do not show, and a directory
 /// remains after its last file is deleted.
-fn remove_unfinished(folder: &Path, max_generation: u64) -> std::io::Result<()> {
+fn remove_unfinished(folder: &Path, max_generation: u64, is_kept: fn(&str) -> bool) -> std::io::Result<()> {
     let entries = match std::fs::read_dir(folder) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         entries => entries?,
@@ -193,9 +202,13 @@ fn remove_unfinished(folder: &Path, max_generation: u64) -> std::io::Result<()> 
         let name = entry.file_name().to_string_lossy().into_owned();
         if name
             .split_once('#')
-            .is_some_and(|(name, _)| has_generation_at_most(name, max_generation))
+            .is_some_and(|(name, _)| has_generation_at_most(name, max_generation) && !is_kept(name))
         {
-            std::fs::remove_file(entry.path())?;
+            match std::fs::remove_file(entry.path()) {
+                // Another node has removed or renamed it.
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                result => result?,
+            }
         }
     }
     // Fails unless the directory is empty.

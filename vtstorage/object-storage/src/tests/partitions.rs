@@ -12,7 +12,8 @@ async fn commit_deletes_earlier_attempts_and_nothing_else() {
     let later = [fixture.write(&bucket, TODAY, 3).await];
     let killed = fixture.path("bucket").join(format!("{}#1", failed.manifest));
     let foreign = killed.with_file_name("1-notes.txt");
-    for file in [&killed, &foreign] {
+    let concurrent_record = killed.with_file_name("2-0000000000000000.day#1");
+    for file in [&killed, &foreign, &concurrent_record] {
         std::fs::write(file, "text").unwrap();
     }
     let recorded = async || bucket.recorded_runs(OWNER, TODAY).await.unwrap();
@@ -33,6 +34,7 @@ async fn commit_deletes_earlier_attempts_and_nothing_else() {
         0
     );
     assert!(!killed.exists() && foreign.exists());
+    assert!(concurrent_record.exists(), "another node is about to rename it");
     assert_eq!(recorded().await.unwrap(), committed);
 
     assert_eq!(
