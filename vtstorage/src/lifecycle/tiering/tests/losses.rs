@@ -1,8 +1,10 @@
 //! Tests in which objects are lost, or a copy of the store writes to the same bucket.
 
 use super::*;
+use crate::lifecycle::tiering::inventory::ColdInventory;
 use crate::lifecycle::tiering::marker::{FolderMarker, JobId};
 use crate::lifecycle::tiering::repair::DiscardScope;
+use futures::FutureExt as _;
 
 fn flip_a_byte(path: &Path) {
     let mut bytes = std::fs::read(path).unwrap();
@@ -24,6 +26,23 @@ async fn local_copy_is_not_released_if_an_object_is_lost() {
     assert!(store.visible_spans().await.is_err());
     store.run_until_moved().await;
     store.run_until_downsampled(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn inventory_with_outdated_metadata_does_not_report_a_replaced_run_as_lost() {
+    let root = tempfile::tempdir().unwrap();
+    let mut store = TieringFixture::with_cold_partitions(root.path()).await;
+    let manifest = store.files(start_day(2), "manifest").remove(0);
+    let service = store.service.clone();
+    let mut inventory = ColdInventory::default();
+    let mut refresh = Box::pin(service.refresh_inventory(service.bucket.as_ref().unwrap(), &mut inventory));
+    // The first poll takes the snapshot of the metadata.
+    assert!(refresh.as_mut().now_or_never().is_none());
+
+    store.erase(&[2]).await;
+    store.run_until(TieringFixture::is_erased).await;
+    assert!(!manifest.exists());
+    refresh.await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
