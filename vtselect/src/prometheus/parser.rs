@@ -54,7 +54,7 @@ pub(super) fn parse_query(text: &str) -> Result<Expr, PromApiError> {
 }
 
 /// Pretty-prints a query, on several lines if it is long. Returns it unchanged if the formatted query would have a
-/// different meaning.
+/// different meaning, or exceed a limit.
 ///
 /// # Errors
 /// Same as [`parse_query`].
@@ -62,7 +62,8 @@ pub(super) fn prettify_query(text: &str) -> Result<String, PromApiError> {
     let query = parse_query(text)?;
     let formatted = with_large_stack(|| {
         let formatted = query.prettify();
-        parse(&formatted)
+        // Formatting adds escapes, so the limits must be checked again.
+        parse_query(&formatted)
             .is_ok_and(|reparsed| reparsed == query)
             .then_some(formatted)
     })?;

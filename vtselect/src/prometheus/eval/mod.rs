@@ -20,7 +20,7 @@ use super::lower::EvalSteps;
 use super::metric::NAME_LABEL;
 use super::program::{LabelGrouping, LoweredExpr};
 use super::series::PromqlSeries;
-use common_plan::contract::QueryContext;
+use common_plan::contract::{QueryContext, QueryError};
 
 /// The value of an expression.
 #[derive(Clone, PartialEq, Debug)]
@@ -93,12 +93,24 @@ pub(super) fn evaluate(
         }
         LoweredExpr::OverTime(over) => {
             let series = expect_vector(evaluate(&over.input, selected, origin, &over.steps, context)?)?;
+            reserve_added_steps(&series, steps, context)?;
             PromqlValue::Vector(over_time::eval_over_time(over, series, steps)?)
         }
         LoweredExpr::Pinned(inner, pinned_steps) => {
-            repeat_first_value(evaluate(inner, selected, origin, pinned_steps, context)?, steps.count)
+            let value = evaluate(inner, selected, origin, pinned_steps, context)?;
+            if let PromqlValue::Vector(series) = &value {
+                reserve_added_steps(series, steps, context)?;
+            }
+            repeat_first_value(value, steps.count)
         }
     })
+}
+
+/// Reserves the memory to extend `series` to `steps`. Their selections have reserved it only for their own steps.
+fn reserve_added_steps(series: &[PromqlSeries], steps: &EvalSteps, context: &QueryContext) -> Result<(), QueryError> {
+    let added_steps = |series: &PromqlSeries| steps.count.saturating_sub(series.values.len());
+    let added_values: usize = series.iter().map(added_steps).sum();
+    context.reserve(added_values * size_of::<Option<f64>>(), "computing series")
 }
 
 fn expect_vector(value: PromqlValue) -> Result<Vec<PromqlSeries>, PromApiError> {

@@ -279,6 +279,27 @@ fn nested_label_functions_cannot_grow_a_value_without_limit() {
 }
 
 #[test]
+fn steps_that_repeat_fewer_values_count_against_the_memory_limit() {
+    let steps = EvalSteps {
+        first: UnixNanos(30 * 86_400_000_000_000),
+        count: 10_000,
+        ..STEPS
+    };
+    for query in ["calls_total @ end()", "max_over_time(abs(calls_total)[1d:1d])"] {
+        let program = lower(&parse_query(query).unwrap(), steps).unwrap();
+        let all = (0..10).map(|number| series(&[("service", &number.to_string())], [1.0, 2.0]));
+        let selected = vec![all.collect::<Vec<_>>(); program.selections.len()];
+        let evaluate_within = |memory_limit| {
+            let context = QueryContext::new(Duration::from_secs(600), memory_limit);
+            evaluate(&program.root, &selected, CounterOrigin::Actual, &steps, &context).map(drop)
+        };
+        evaluate_within(2 << 20).unwrap();
+        let error = evaluate_within(1 << 20).unwrap_err();
+        assert!(error.message.contains("memory budget"), "{query}: {}", error.message);
+    }
+}
+
+#[test]
 fn absent_returns_one_for_missing_series() {
     let absent = |labels: &[(&str, &str)], values| vec![series(labels, values)];
     for (query, expected) in [

@@ -194,6 +194,12 @@ async fn health_and_format_query_endpoints() {
     );
 }
 
+#[test]
+fn a_query_that_formatting_would_make_too_long_stays_unchanged() {
+    let query = format!("calls{{a=`{}`}}", "\t".repeat(65_000));
+    assert!(crate::prometheus::parser::prettify_query(&query).unwrap() == query);
+}
+
 #[tokio::test]
 async fn partial_responses_have_a_warning_and_is_partial() {
     for partial in [false, true] {
