@@ -106,7 +106,7 @@ pub async fn run(
     // Other nodes keep their connections open: their writes must not fail because a connection is closed.
     server.change_limits(|limits| {
         limits.body.max_bytes = MAX_BODY_BYTES;
-        limits.unread_bytes = config.server.storage_max_write_bytes_in_flight.bytes() / 2;
+        config.server.adjust_connection_limits(limits);
     });
     let listener = bind(&config.http_listen_addr).await?;
     let listener = listener.ok_or(StorageNodeError::NoListenAddr)?;

@@ -3,6 +3,7 @@
 use clap::Args;
 use common_base::config::{ByteSize, EffectiveFlags};
 use common_base::memory::{MemoryBudget, MemoryConsumer};
+use common_server::http::ConnectionLimits;
 
 /// Limits on the concurrent requests of other nodes.
 #[derive(Args, Clone, PartialEq, Debug)]
@@ -42,6 +43,14 @@ impl ServerConfig {
             &mut self.storage_max_write_bytes_in_flight,
             budget.share(MemoryConsumer::Requests),
         );
+    }
+
+    /// Adapts the limits of a listener to the calls of other nodes.
+    pub(crate) fn adjust_connection_limits(&self, limits: &mut ConnectionLimits) {
+        limits.unread_bytes = self.storage_max_write_bytes_in_flight.bytes() / 2;
+        // A select node sends all queries on one connection, and considers this node down if a call has to wait there.
+        let queries = u32::try_from(self.concurrent_queries()).unwrap_or(u32::MAX);
+        limits.max_streams = limits.max_streams.saturating_add(queries);
     }
 
     /// Returns `--storage.maxConcurrentQueries`, or a default based on the number of CPUs.

@@ -12,6 +12,8 @@ pub struct ConnectionLimits {
     pub drain_timeout: Duration,
     /// Maximum number of open connections per listener.
     pub max_connections: u32,
+    /// Maximum number of concurrent requests per HTTP/2 connection. Further requests wait in the client.
+    pub max_streams: u32,
     /// Limits for every request body, regardless of what its handler allows.
     pub body: RequestBodyLimits,
     /// Approximate age at which a connection stops accepting requests. The client then reconnects, possibly to another
@@ -35,6 +37,7 @@ impl ConnectionLimits {
         idle_timeout: Duration::from_secs(60),
         drain_timeout: Duration::from_secs(7),
         max_connections: 10_000,
+        max_streams: 200,
         body: RequestBodyLimits {
             timeout: Duration::from_secs(60),
             max_bytes: 64 << 20,

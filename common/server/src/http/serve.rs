@@ -113,6 +113,7 @@ fn connection_builder(limits: ConnectionLimits) -> Builder<TokioExecutor> {
     builder
         .http2()
         .timer(TokioTimer::new())
+        .max_concurrent_streams(limits.max_streams)
         .max_header_list_size(MAX_HTTP2_HEADER_BYTES)
         .keep_alive_interval(PING_INTERVAL);
     builder

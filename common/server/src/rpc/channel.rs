@@ -18,9 +18,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 /// Long enough for a busy machine, and short enough that callers do not wait long for a dead one.
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum number of unread bytes per call: two frames of a query result.
-const STREAM_WINDOW_BYTES: u32 = 4 << 20;
-const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
+/// Maximum number of unread bytes per call. With a round trip of 2 ms, as between zones, it allows over 100 MB/s.
+const STREAM_WINDOW_BYTES: u32 = 512 << 10;
+/// Once this many bytes are unread, all calls on the connection stall. So it must cover many slow readers.
+const CONNECTION_WINDOW_BYTES: u32 = 64 * STREAM_WINDOW_BYTES;
 
 /// Selects whether keepalive pings are sent while no call is in progress.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -33,6 +33,7 @@ use tonic::Code;
 use tonic::service::Routes;
 
 mod rejections;
+mod shared_connection;
 mod views;
 mod write_stream;
 
@@ -226,12 +227,13 @@ impl TestStorageServer {
     async fn serve(routes: Router, lifecycle: ServerLifecycle) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
-        let limits = ConnectionLimits {
+        let mut limits = ConnectionLimits {
             idle_timeout: Duration::from_secs(60),
             drain_timeout: Duration::from_secs(60),
             max_connections: 1_000,
             ..ConnectionLimits::DEFAULT
         };
+        ServerConfig::default().adjust_connection_limits(&mut limits);
         let task = tokio::spawn(serve(
             "test",
             listener,

@@ -17,6 +17,10 @@ use tokio::time::{Instant, sleep, timeout};
 /// Interval between probes, which is also the timeout of each probe.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// A tenant that should have no spans and no queries. For a busy tenant, a probe would scan its recent spans and wait
+/// for its queries, so that a loaded node would appear to be down.
+const PROBE_TENANT: TenantId = TenantId(u64::MAX);
+
 /// This process's view of whether a node is up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum NodeLiveness {
@@ -124,7 +128,7 @@ impl NodeHealthTracker {
 /// Sends the cheapest possible query, one with an empty extent.
 pub(super) async fn probe(node: &dyn StorageNode, time_limit: Duration) -> Result<NodeResponseStream, QueryError> {
     let query = NodeQuery {
-        plan: QueryPlan::catalog(TenantId::default(), CatalogQuery::Services),
+        plan: QueryPlan::catalog(PROBE_TENANT, CatalogQuery::Services),
         version: 0,
         extent: Extent::default(),
         last_resort: false,
