@@ -19,6 +19,8 @@ from .servers import Deployment
 
 RATE = 40_000
 REPLICAS = 2
+# Merges and rollups lag behind ingestion. A baseline without them would attribute their cost to rebalancing.
+WARM_UP_SECONDS = 180
 STORED_SPANS = ("vt_storage_rows", "vt_head_spans")
 
 
@@ -86,30 +88,34 @@ def measure_rebalancing(run: Run) -> None:
         load.acknowledged = int(deployment.rows(queries.COUNT)[0]["spans"])
         transfers = partial(deployment.get_json, deployment.storage[0], "/cluster/transfers")
 
-        def is_rebalanced(old_epoch: int) -> bool:
+        def spans_by_member(members: int) -> list[float]:
+            """A drained node keeps the data that it had when it left, so it does not count."""
+            return [deployment.node_metric(address, *STORED_SPANS) for address in deployment.storage[:members]]
+
+        def is_rebalanced(old_epoch: int, members: int) -> bool:
             state = transfers()
             has_moved = state["epoch"] != old_epoch and state["slots_left"] == 0 and state["epoch"] == state["sealed"] + 1
             # The old replicas must be gone too. The number of acknowledged spans may be a few seconds old.
-            return has_moved and deployment.metric(*STORED_SPANS) <= REPLICAS * (load.acknowledged + 3 * rate)
+            return has_moved and sum(spans_by_member(members)) <= REPLICAS * (load.acknowledged + 3 * rate)
 
-        def rebalance(name: str, change: Callable[[], object]) -> None:
-            is_done = partial(is_rebalanced, transfers()["epoch"])
+        def rebalance(name: str, change: Callable[[], object], members: int) -> None:
+            is_done = partial(is_rebalanced, transfers()["epoch"], members)
             change()
             record(run, name, "Minutes to rebalance and clean up", deployment.wait_until(is_done, timeout=3600, pause=1) / 60)
 
         def measure_step(name: str, change: Callable[[], object], members: int) -> None:
             # Each step has its own baseline, because the machine's speed may change.
             baseline_latency, baseline_cpu = observe(run, deployment, load, partial(time.sleep, run.scaled(30)))
-            latency, cpu = observe(run, deployment, load, partial(rebalance, name, change))
+            latency, cpu = observe(run, deployment, load, partial(rebalance, name, change, members))
             record(run, name, "p95 of query latency, times the baseline", latency / baseline_latency, 2)
             record(run, name, "CPU of insert and storage nodes, times the baseline", cpu / baseline_cpu, 1.3)
-            spans = [deployment.node_metric(address, *STORED_SPANS) for address in deployment.storage[:members]]
+            spans = spans_by_member(members)
             deviation = max(abs(count / statistics.mean(spans) - 1) for count in spans)
             record(run, name, "Largest deviation from the mean span count, %", 100 * deviation, 15)
 
         with load.running(run, "Rebalancing"), counting(run, deployment, "Rebalancing", lambda: load.acknowledged):
             # The pods of vtgen export every 5 seconds.
-            time.sleep(5)
+            time.sleep(max(run.scaled(WARM_UP_SECONDS), 5))
             measure_step("Join", deployment.add_storage, members=4)
             drain = ["drain", deployment.storage[3], f"--addr={deployment.storage[0]}", "--yes"]
             measure_step("Drain", partial(deployment.run_tool, "vtctl", *drain), members=3)
