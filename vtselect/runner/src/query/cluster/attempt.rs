@@ -189,7 +189,7 @@ impl NodeReadAttempt {
                         self.id
                     )));
                 }
-                Err(_) if health.is_responsive(self.id).await => {}
+                Err(_) if health.was_recently_responsive(self.id).await => {}
                 Err(_) => return Err(self.not_responding_error()),
             }
         }

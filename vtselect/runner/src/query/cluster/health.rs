@@ -7,6 +7,7 @@ use common_model::ids::TenantId;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::{CatalogQuery, QueryPlan};
 use futures::StreamExt as _;
+use futures::future::{BoxFuture, FutureExt as _, Shared};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -31,12 +32,19 @@ pub(super) enum NodeLiveness {
     Dead,
 }
 
+/// A running or finished probe, whose result several queries use.
+struct SharedProbe {
+    started: Instant,
+    has_responded: Shared<BoxFuture<'static, bool>>,
+}
+
 /// Tracks the nodes that have failed or may be missing data. All other nodes are assumed to be alive and in sync.
 pub(super) struct NodeHealthTracker {
     view: Arc<dyn ClusterView>,
     failed: Mutex<BTreeMap<NodeId, NodeLiveness>>,
     /// Since when each node has been reporting that it may be missing data.
     out_of_sync: Mutex<BTreeMap<NodeId, Instant>>,
+    recent_probes: Mutex<BTreeMap<NodeId, SharedProbe>>,
 }
 
 impl NodeHealthTracker {
@@ -45,6 +53,7 @@ impl NodeHealthTracker {
             view,
             failed: Mutex::default(),
             out_of_sync: Mutex::default(),
+            recent_probes: Mutex::default(),
         })
     }
 
@@ -90,16 +99,24 @@ impl NodeHealthTracker {
 
     /// True if the node sends any response within the probe timeout.
     pub(super) async fn is_responsive(&self, id: NodeId) -> bool {
-        let Some(node) = self.view.node(id) else { return false };
-        let first = async {
-            let first = probe(&*node, PROBE_INTERVAL).await?.next().await;
-            first.unwrap_or_else(|| Err(QueryError::Unavailable("the response is truncated".into())))
-        };
-        match timeout(PROBE_INTERVAL, first).await {
-            Ok(Ok(_)) => true,
-            Ok(Err(error)) => !matches!(error, QueryError::Unavailable(_)),
-            Err(_) => false,
-        }
+        responds_to_probe(self.view.node(id)).await
+    }
+
+    /// Like [`Self::is_responsive`], but sends at most one probe per interval. A probe for each waiting query would add
+    /// the most load when the cluster is busiest.
+    pub(super) fn was_recently_responsive(&self, id: NodeId) -> Shared<BoxFuture<'static, bool>> {
+        let node = self.view.node(id);
+        let mut probes = self.recent_probes.lock();
+        probes.retain(|_, probe| probe.started.elapsed() < PROBE_INTERVAL);
+        let probe = probes.entry(id).or_insert_with(|| {
+            // In its own task, so that it continues if the query that started it ends.
+            let task = tokio::spawn(responds_to_probe(node));
+            SharedProbe {
+                started: Instant::now(),
+                has_responded: task.map(|outcome| outcome.unwrap_or(false)).boxed().shared(),
+            }
+        });
+        probe.has_responded.clone()
     }
 
     /// Returns whether the node reports that it is in sync, or `None` if it does not respond.
@@ -122,6 +139,19 @@ impl NodeHealthTracker {
 
     fn has_left_cluster(&self, id: NodeId) -> bool {
         self.view.state().is_some_and(|state| state.member(id).is_none())
+    }
+}
+
+async fn responds_to_probe(node: Option<Arc<dyn StorageNode>>) -> bool {
+    let Some(node) = node else { return false };
+    let first = async {
+        let first = probe(&*node, PROBE_INTERVAL).await?.next().await;
+        first.unwrap_or_else(|| Err(QueryError::Unavailable("the response is truncated".into())))
+    };
+    match timeout(PROBE_INTERVAL, first).await {
+        Ok(Ok(_)) => true,
+        Ok(Err(error)) => !matches!(error, QueryError::Unavailable(_)),
+        Err(_) => false,
     }
 }
 

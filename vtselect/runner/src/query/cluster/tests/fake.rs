@@ -52,6 +52,7 @@ pub(super) struct FakeQueryNode {
     pub(super) fault: Mutex<Option<FakeNodeFault>>,
     /// Number of queries received, excluding probes.
     pub(super) query_count: Mutex<usize>,
+    pub(super) probe_count: Mutex<usize>,
     /// Number of traces returned with their spans.
     pub(super) traces_returned: Mutex<usize>,
     /// If true, inventories describe a store with many spans per day, and a maximum trace duration of one day.
@@ -140,6 +141,7 @@ impl StorageNode for FakeQueryNode {
 
     async fn query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
         *self.query_count.lock() += usize::from(!query.extent.ranges.is_empty());
+        *self.probe_count.lock() += usize::from(query.extent.ranges.is_empty());
         let fault = *self.fault.lock();
         let unavailable = || QueryError::Unavailable(format!("node {} is down", self.id));
         match fault {
@@ -243,6 +245,7 @@ impl FakeQueryCluster {
             spans: Mutex::default(),
             fault: Mutex::default(),
             query_count: Mutex::default(),
+            probe_count: Mutex::default(),
             traces_returned: Mutex::default(),
             is_large: Mutex::default(),
             arriving: Mutex::default(),

@@ -38,6 +38,24 @@ async fn query_is_rejected_when_all_replicas_of_a_slot_are_overloaded() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn waiting_queries_share_their_probes() {
+    let count_probes = async |queries: usize| {
+        let fixture = FanoutFixture::simple();
+        let fault = FakeNodeFault::ScansFor(Duration::from_millis(3_500));
+        for id in fixture.cluster.nodes.keys() {
+            fixture.cluster.set_fault(id.0, fault);
+        }
+        let plan = rows();
+        let results = (0..queries).map(|_| fixture.query(&plan, false));
+        futures::future::try_join_all(results).await.unwrap();
+        *fixture.cluster.nodes[&NodeId(1)].probe_count.lock()
+    };
+    let for_one = count_probes(1).await;
+    assert!(for_one >= 3, "{for_one}");
+    assert_eq!(count_probes(20).await, for_one);
+}
+
+#[tokio::test(start_paused = true)]
 async fn dead_node_is_skipped_until_it_responds_again() {
     let fixture = FanoutFixture::simple();
     fixture.cluster.set_fault(2, FakeNodeFault::Hangs);
