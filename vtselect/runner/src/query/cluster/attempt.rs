@@ -14,8 +14,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// A node that does not start responding within this time is considered down.
+/// A node that does not start responding within this time is considered down, unless it is serving other queries.
 const RESPONSE_START_TIMEOUT: Duration = Duration::from_secs(1);
+/// The same limit for a node that is serving other queries. A single request can still be stuck, e.g. on a hung disk.
+const BUSY_RESPONSE_START_TIMEOUT: Duration = Duration::from_secs(5);
 /// A node that sends nothing for this long is probed to check that it is still alive.
 const IDLE_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -106,7 +108,11 @@ impl NodeReadAttempt {
         let mut hints = output.context.options().hints;
         hints.has_exclusive_traces &= self.has_whole_traces;
         let context = output.context.child().with_hints(hints);
-        let response = timeout(RESPONSE_START_TIMEOUT, node.query(query, context)).await;
+        let mut request = node.query(query, context);
+        let mut response = timeout(RESPONSE_START_TIMEOUT, &mut request).await;
+        if response.is_err() && health.is_serving_queries(self.id) {
+            response = timeout(BUSY_RESPONSE_START_TIMEOUT - RESPONSE_START_TIMEOUT, request).await;
+        }
         let mut rest = response.map_err(|_| self.not_responding_error())??;
         let first = self.next_part(&mut rest, health).await?;
         Ok(StartedResponse { first, rest })
@@ -174,7 +180,7 @@ impl NodeReadAttempt {
         }
     }
 
-    /// Waits for the next item for as long as the node responds to probes.
+    /// Waits for the next item for as long as the node responds to probes or to other queries.
     async fn next_part(
         &self,
         responses: &mut NodeResponseStream,
@@ -182,14 +188,14 @@ impl NodeReadAttempt {
     ) -> Result<NodeResponsePart, QueryError> {
         loop {
             match timeout(IDLE_PROBE_INTERVAL, responses.next()).await {
-                Ok(Some(part)) => return part,
+                Ok(Some(part)) => return part.inspect(|_| health.record_response(self.id)),
                 Ok(None) => {
                     return Err(QueryError::Unavailable(format!(
                         "the response of node {} was interrupted",
                         self.id
                     )));
                 }
-                Err(_) if health.was_recently_responsive(self.id).await => {}
+                Err(_) if health.was_recently_responsive(self.id).await || health.is_serving_queries(self.id) => {}
                 Err(_) => return Err(self.not_responding_error()),
             }
         }

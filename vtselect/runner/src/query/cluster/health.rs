@@ -45,6 +45,8 @@ pub(super) struct NodeHealthTracker {
     /// Since when each node has been reporting that it may be missing data.
     out_of_sync: Mutex<BTreeMap<NodeId, Instant>>,
     recent_probes: Mutex<BTreeMap<NodeId, SharedProbe>>,
+    /// When a query last received a part of a response from each node.
+    last_responses: Mutex<BTreeMap<NodeId, Instant>>,
 }
 
 impl NodeHealthTracker {
@@ -54,6 +56,7 @@ impl NodeHealthTracker {
             failed: Mutex::default(),
             out_of_sync: Mutex::default(),
             recent_probes: Mutex::default(),
+            last_responses: Mutex::default(),
         })
     }
 
@@ -95,6 +98,17 @@ impl NodeHealthTracker {
             entry.insert(Instant::now());
             tokio::spawn(watch_out_of_sync(Arc::downgrade(self), id));
         }
+    }
+
+    pub(super) fn record_response(&self, id: NodeId) {
+        self.last_responses.lock().insert(id, Instant::now());
+    }
+
+    /// True if a query has just received data from the node. If other responses are late, it is then busy rather than
+    /// down, and a failover would add its load to replicas that are probably just as busy.
+    pub(super) fn is_serving_queries(&self, id: NodeId) -> bool {
+        let last_response = self.last_responses.lock().get(&id).copied();
+        last_response.is_some_and(|time| time.elapsed() < PROBE_INTERVAL)
     }
 
     /// True if the node sends any response within the probe timeout.

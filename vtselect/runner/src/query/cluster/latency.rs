@@ -78,7 +78,7 @@ impl ReadLatencyTracker {
         }
         let tracker = self.clone();
         tokio::spawn(async move {
-            if health.is_responsive(id).await {
+            if health.is_responsive(id).await || health.is_serving_queries(id) {
                 // The real latency is unknown. Assume that the attempt was canceled halfway.
                 tracker.monitor.record(id, waited * 2);
             } else {

@@ -55,6 +55,32 @@ async fn waiting_queries_share_their_probes() {
     assert_eq!(count_probes(20).await, for_one);
 }
 
+/// Runs a query that meets `fault` on the only node, and returns how often it was sent. If `is_busy`, the node answers
+/// another query in the meantime.
+async fn count_attempts(fault: FakeNodeFault, is_busy: bool) -> usize {
+    let fixture = FanoutFixture::new(FakeQueryCluster::new(1, 1, |_, _| vec![1]));
+    fixture.cluster.set_fault(1, fault);
+    let plan = rows();
+    let other_query = async {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        fixture.cluster.set_fault(1, None);
+        if is_busy {
+            fixture.query(&plan, false).await.unwrap();
+        }
+    };
+    let (result, ()) = tokio::join!(fixture.query(&plan, false), other_query);
+    result.unwrap();
+    fixture.cluster.query_count(1) - usize::from(is_busy)
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_that_serves_other_queries_has_more_time_to_respond() {
+    let late = FakeNodeFault::Late(Duration::from_secs(3));
+    assert_eq!(count_attempts(late, true).await, 1);
+    assert_eq!(count_attempts(late, false).await, 2);
+    assert_eq!(count_attempts(FakeNodeFault::Hangs, true).await, 2);
+}
+
 #[tokio::test(start_paused = true)]
 async fn dead_node_is_skipped_until_it_responds_again() {
     let fixture = FanoutFixture::simple();
