@@ -34,7 +34,7 @@ script_parts=(
 
 # for_each_part ACTION: calls `ACTION NAME SUITE [VARIABLE=VALUE…]` for each part, with its suite and variables for test.sh.
 for_each_part() {
-  local action=$1 line name filterset selection shard count scripts seed earlier_tests='none()' earlier_scripts=''
+  local action=$1 line name filterset selection shard count scripts earlier_tests='none()' earlier_scripts=''
   "$action" lint lint
   for line in "${rust_parts[@]}"; do
     read -r name filterset <<<"$line"
@@ -57,9 +57,7 @@ for_each_part() {
     "$action" "$name" scripts "TEST_SCRIPTS=$scripts"
   done
   earlier_scripts+=' month.sh'
-  for seed in 1 2 3 4 5; do
-    "$action" "month-$seed" scripts TEST_SCRIPTS=month.sh "MONTH_SEEDS=$seed"
-  done
+  "$action" month month
   "$action" integrations integrations "TEST_EXCLUDED_SCRIPTS=$earlier_scripts"
 }
 

@@ -13,6 +13,7 @@
 #
 #   nextest                the suite `rust` without the doctests
 #   scripts                the suite of the scripts in tests/e2e that TEST_SCRIPTS names
+#   month                  tests/e2e/month.sh, on the release build
 #   TEST_FILTERSET         with TEST_LONG, a nextest filterset that restricts `rust` and `nextest`
 #   TEST_EXCLUDED_SCRIPTS  the scripts that `integrations` omits
 #
@@ -162,6 +163,12 @@ suite_scripts() {
   for name in ${TEST_SCRIPTS:?}; do
     run_script "tests/e2e/$name"
   done
+}
+
+# The test checks the memory of the shipped binaries. On debug binaries, its five seeds also take longer than this build.
+suite_month() {
+  build make --no-print-directory build
+  VT_BIN_DIR=$CARGO_TARGET_DIR/release run_script tests/e2e/month.sh
 }
 
 suite_integrations() {
