@@ -12,7 +12,7 @@ use common_plan::wire::{WireSchema, decode_result};
 use futures::StreamExt as _;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// A node that does not start responding within this time is considered down, unless it is serving other queries.
 const RESPONSE_START_TIMEOUT: Duration = Duration::from_secs(1);
@@ -109,11 +109,14 @@ impl NodeReadAttempt {
         hints.has_exclusive_traces &= self.has_whole_traces;
         let context = output.context.child().with_hints(hints);
         let mut request = node.query(query, context);
-        let mut response = timeout(RESPONSE_START_TIMEOUT, &mut request).await;
-        if response.is_err() && health.is_serving_queries(self.id) {
-            response = timeout(BUSY_RESPONSE_START_TIMEOUT - RESPONSE_START_TIMEOUT, request).await;
-        }
-        let mut rest = response.map_err(|_| self.not_responding_error())??;
+        let sent = Instant::now();
+        let mut rest = loop {
+            match timeout(RESPONSE_START_TIMEOUT, &mut request).await {
+                Ok(response) => break response?,
+                Err(_) if health.is_serving_queries(self.id) && sent.elapsed() < BUSY_RESPONSE_START_TIMEOUT => {}
+                Err(_) => return Err(self.not_responding_error()),
+            }
+        };
         let first = self.next_part(&mut rest, health).await?;
         Ok(StartedResponse { first, rest })
     }
@@ -188,7 +191,7 @@ impl NodeReadAttempt {
     ) -> Result<NodeResponsePart, QueryError> {
         loop {
             match timeout(IDLE_PROBE_INTERVAL, responses.next()).await {
-                Ok(Some(part)) => return part.inspect(|_| health.record_response(self.id)),
+                Ok(Some(part)) => return part.inspect(|part| health.record_response(self.id, part)),
                 Ok(None) => {
                     return Err(QueryError::Unavailable(format!(
                         "the response of node {} was interrupted",

@@ -100,8 +100,11 @@ impl NodeHealthTracker {
         }
     }
 
-    pub(super) fn record_response(&self, id: NodeId) {
-        self.last_responses.lock().insert(id, Instant::now());
+    pub(super) fn record_response(&self, id: NodeId, part: &NodeResponsePart) {
+        // A node can decline queries even if its store hangs.
+        if !matches!(part, NodeResponsePart::End { in_sync: false }) {
+            self.last_responses.lock().insert(id, Instant::now());
+        }
     }
 
     /// True if a query has just received data from the node. If other responses are late, it is then busy rather than

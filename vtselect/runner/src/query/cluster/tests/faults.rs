@@ -55,30 +55,34 @@ async fn waiting_queries_share_their_probes() {
     assert_eq!(count_probes(20).await, for_one);
 }
 
-/// Runs a query that meets `fault` on the only node, and returns how often it was sent. If `is_busy`, the node answers
-/// another query in the meantime.
-async fn count_attempts(fault: FakeNodeFault, is_busy: bool) -> usize {
+/// Runs a query that meets `fault` on the only node, and returns how often it was sent. Meanwhile, the node answers
+/// `other_count` other queries, one every 400 ms.
+async fn count_attempts(fault: FakeNodeFault, other_count: usize) -> usize {
     let fixture = FanoutFixture::new(FakeQueryCluster::new(1, 1, |_, _| vec![1]));
     fixture.cluster.set_fault(1, fault);
     let plan = rows();
-    let other_query = async {
-        tokio::time::sleep(Duration::from_millis(500)).await;
-        fixture.cluster.set_fault(1, None);
-        if is_busy {
+    let other_queries = async {
+        for _ in 0..other_count {
+            tokio::time::sleep(Duration::from_millis(400)).await;
+            fixture.cluster.set_fault(1, None);
             fixture.query(&plan, false).await.unwrap();
         }
     };
-    let (result, ()) = tokio::join!(fixture.query(&plan, false), other_query);
+    let (result, ()) = tokio::join!(fixture.query(&plan, false), other_queries);
     result.unwrap();
-    fixture.cluster.query_count(1) - usize::from(is_busy)
+    fixture.cluster.query_count(1) - other_count
 }
 
 #[tokio::test(start_paused = true)]
 async fn node_that_serves_other_queries_has_more_time_to_respond() {
     let late = FakeNodeFault::Late(Duration::from_secs(3));
-    assert_eq!(count_attempts(late, true).await, 1);
-    assert_eq!(count_attempts(late, false).await, 2);
-    assert_eq!(count_attempts(FakeNodeFault::Hangs, true).await, 2);
+    assert_eq!(count_attempts(late, 10).await, 1);
+    assert_eq!(count_attempts(late, 1).await, 2, "it has become silent");
+    assert_eq!(
+        count_attempts(FakeNodeFault::Hangs, 200).await,
+        2,
+        "one request is stuck"
+    );
 }
 
 #[tokio::test(start_paused = true)]
