@@ -38,6 +38,8 @@ class Deployment:
         self.directory = directory
         self.nodes: list[Node] = []
         ports = sorted(free_ports(5))
+        # Responses count the blocks, and the two releases would reach the default interval at different requests.
+        storage_flags = ["--storage.flushInterval=1h", *bucket_in(directory)]
 
         def start(program: str, *flags: str) -> Node:
             node = Node(program, directory, ports[len(self.nodes)], *flags, binaries=binaries)
@@ -46,7 +48,7 @@ class Deployment:
             return node
 
         if topology == "single":
-            self.storage = [start("vtsingle", "--otlpGRPCListenAddr=", f"--storageDataPath={directory}/0", *bucket_in(directory))]
+            self.storage = [start("vtsingle", "--otlpGRPCListenAddr=", f"--storageDataPath={directory}/0", *storage_flags)]
             self.insert = self.select = self.storage[0]
         else:
             peers = ",".join(f"{HOST}:{port}" for port in ports[:3])
@@ -54,7 +56,7 @@ class Deployment:
                 f"--cluster.peers={peers}",
                 "--replicationFactor=2",
                 f"--selectNode={HOST}:{ports[4]}",
-                *bucket_in(directory),
+                *storage_flags,
             ]
             self.storage = [
                 start("vtstorage", f"--storageDataPath={directory}/{index}", f"--cluster.advertiseAddr={addr}", *flags)
