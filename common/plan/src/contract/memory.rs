@@ -250,14 +250,12 @@ impl QueryMemory {
         must_wait
     }
 
-    /// Blocks while the query [must wait](Self::must_wait) and `keep_waiting` returns true.
+    /// Blocks while the query [must wait](Self::must_wait) and `keep_waiting` returns true. Fails as soon as the
+    /// process is full.
     pub(super) fn wait(&self, keep_waiting: impl Fn() -> Result<bool, QueryError>) -> Result<(), QueryError> {
         let Some(pool) = &self.pool else { return Ok(()) };
-        if (pool.is_process_full)() {
-            return Err(pool.overloaded_error());
-        }
         while self.must_wait() {
-            if !keep_waiting()? {
+            if !keep_waiting()? || (pool.is_process_full)() {
                 return Err(pool.overloaded_error());
             }
             pool.queue.pause();
@@ -360,6 +358,20 @@ mod tests {
         let [oldest, next] = [(); 2].map(|()| QueryMemory::new(400, Some(pool.clone())));
         assert!(!waits_after(&oldest, 300) && waits_after(&next, 300));
         assert!(matches!(next.wait(|| Ok(true)), Err(QueryError::Overloaded(_))));
+    }
+
+    #[test]
+    fn waiting_query_is_rejected_when_the_process_becomes_full() {
+        static IS_FULL: AtomicBool = AtomicBool::new(false);
+        let pool = QueryMemoryPool::new(1_000, 400, 1_000, "--memory", None);
+        let pool = Arc::new(pool.with_process_full_check(|| IS_FULL.load(Ordering::Relaxed)));
+        let [oldest, next] = [(); 2].map(|()| QueryMemory::new(400, Some(pool.clone())));
+        assert!(!waits_after(&oldest, 300) && waits_after(&next, 300));
+        let outcome = next.wait(|| {
+            IS_FULL.store(true, Ordering::Relaxed);
+            Ok(true)
+        });
+        assert!(matches!(outcome, Err(QueryError::Overloaded(_))));
     }
 
     #[test]

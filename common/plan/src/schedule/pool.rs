@@ -125,6 +125,7 @@ impl QueryThreadPool {
             context: query.clone(),
             is_helper: false,
             has_started: false,
+            is_rejected: false,
         };
         self.enqueue_job(owner, Box::new(job));
     }

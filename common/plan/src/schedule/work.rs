@@ -105,6 +105,8 @@ pub(super) struct QueryJobOwner {
     pub(super) is_helper: bool,
     /// True once the job has started. From then on the query cannot finish without it, so it is no longer optional.
     pub(super) has_started: bool,
+    /// True while a job that has given up waiting for memory waits for a thread.
+    pub(super) is_rejected: bool,
 }
 
 impl SchedulableTask for QueryJobOwner {
@@ -117,11 +119,11 @@ impl SchedulableTask for QueryJobOwner {
     }
 
     fn cpu_used(&self) -> Duration {
-        match self.context.check() {
-            Ok(()) => self.context.usage().scheduling_cpu(),
-            // A cancelled or timed-out query runs first, because it only needs to exit and holds memory until then.
-            Err(_) => Duration::ZERO,
+        // A query that has failed runs first, because it only needs to exit and holds memory until then.
+        if self.is_rejected || self.context.check().is_err() {
+            return Duration::ZERO;
         }
+        self.context.usage().scheduling_cpu()
     }
 
     fn is_optional(&self) -> bool {
@@ -215,7 +217,9 @@ impl RunningQueryTask {
                 .usage()
                 .add_wait(QueryWaitReason::Memory, wait_start.elapsed());
         }
+        self.owner.is_rejected = outcome.is_err();
         self.acquire_slot();
+        self.owner.is_rejected = false;
         outcome
     }
 

@@ -14,7 +14,6 @@ use crate::store::disk::{families, keys};
 use crate::store::memory::heads::{HeadManager, SealedHead};
 use crate::store::memory::view::PartitionMap;
 use crate::store::setup::failpoint::Failpoint;
-use common_base::memory::is_memory_nearly_full;
 use common_model::date::Date;
 use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
@@ -160,7 +159,7 @@ impl Flusher {
         });
         // A thread that waits for `status` may need the lock next.
         drop(commit);
-        self.heads.readers.record_flush(&head.list, is_memory_nearly_full());
+        self.heads.readers.record_flush(&head.list);
         self.context.counters.flushes.increment();
         self.flushes.memory_freed.notify_waiters();
         self.merges.plan_after_flush(&new, &self.heads);

@@ -149,6 +149,29 @@ async fn queries_that_do_not_fit_in_memory_together_run_sequentially() {
     assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
 }
 
+#[test]
+fn rejected_query_exits_without_waiting_for_heavy_queries() {
+    let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
+    let memory = Arc::new(QueryMemoryPool::new(1_000, 400, 1_000, "--memory", None).with_process_full_check(|| true));
+    let [oldest, rejected] = [(); 2].map(|()| QueryContext::with_memory_pool(2 * TEST_TIMEOUT, 400, memory.clone()));
+    rejected.usage().add_cpu(Duration::from_secs(10));
+    let (exited, has_exited) = mpsc::channel();
+    let (done, is_done) = mpsc::channel();
+    let inner = pool.clone();
+    pool.spawn(TENANT, &rejected, move || {
+        // This job takes the only slot once it is free, and keeps it until the rejected query has exited.
+        inner.spawn(TENANT, &heavy(), move || {
+            done.send(has_exited.recv_timeout(TEST_TIMEOUT)).unwrap();
+        });
+        drop(inner);
+        oldest.reserve(300, "a test").unwrap();
+        assert!(!oldest.must_wait_for_memory());
+        let _ = exited.send(reserve_memory(300, "a test"));
+    });
+    let outcome = is_done.recv().unwrap();
+    assert!(matches!(outcome, Ok(Err(QueryError::Overloaded(_)))), "{outcome:?}");
+}
+
 #[tokio::test]
 async fn memory_scope_releases_its_reservations_when_it_ends() {
     let pool = QueryThreadPool::new("test", 1).unwrap();

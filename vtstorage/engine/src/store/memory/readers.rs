@@ -63,18 +63,20 @@ impl HeadReaders {
         })
     }
 
-    /// Records that `head` is in blocks now. Under memory pressure, stops the queries that keep flushed heads. The
-    /// oldest one continues, so that long queries still make progress, and so do those that share its heads.
-    pub(crate) fn record_flush(&self, head: &HeadList, is_under_pressure: bool) {
+    /// Records that `head` is in blocks now.
+    pub(crate) fn record_flush(&self, head: &HeadList) {
         let mut state = self.0.lock();
         state.flushes += 1;
         state.flushed.retain(|batch| batch.strong_count() > 0);
         state
             .flushed
             .extend(head.iter().map(|head| Arc::downgrade(&head.batch)));
-        if !is_under_pressure {
-            return;
-        }
+    }
+
+    /// Stops the queries that keep flushed heads. The oldest one continues, so that long queries still make progress,
+    /// and so do those that share its heads.
+    pub(crate) fn stop_long_readers(&self) {
+        let state = self.0.lock();
         let running = || state.readers.values().filter(|reader| reader.context.check().is_ok());
         let Some(oldest) = running().min_by_key(|reader| (reader.context.started(), reader.earlier_flushes)) else {
             return;
@@ -115,19 +117,20 @@ mod tests {
             let guard = readers.register(&context, bytes);
             (context, guard)
         };
-        let flush = |is_under_pressure| readers.record_flush(&HeadList::default(), is_under_pressure);
+        let flush = || readers.record_flush(&HeadList::default());
         let oldest = begin(MIN_STOPPED_BYTES);
         let with_same_heads = begin(MIN_STOPPED_BYTES);
-        flush(false);
+        flush();
         let long = begin(MIN_STOPPED_BYTES);
         let small = begin(MIN_STOPPED_BYTES - 1);
         let (finished, _) = begin(MIN_STOPPED_BYTES);
-        flush(false);
-        flush(false);
+        flush();
+        flush();
         assert!(long.0.check().is_ok(), "there is enough memory");
 
         let short = begin(MIN_STOPPED_BYTES);
-        flush(true);
+        flush();
+        readers.stop_long_readers();
         assert!(matches!(long.0.check(), Err(QueryError::Overloaded(_))));
         for context in [&oldest.0, &with_same_heads.0, &small.0, &finished, &short.0] {
             assert!(context.check().is_ok());

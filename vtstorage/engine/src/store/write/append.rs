@@ -11,6 +11,7 @@ use crate::store::span_codec::RowEdits;
 use crate::store::wal::dedup::{DedupTicket, RequestClaim};
 use crate::store::wal::record::WalHeader;
 use common_base::fair_semaphore::FairPermits;
+use common_base::memory::is_memory_nearly_full;
 use common_model::ids::{Epoch, RequestId, TenantId};
 use common_model::time::UnixNanos;
 use common_plan::contract::{BatchWrite, WriteError};
@@ -139,6 +140,10 @@ impl SpanWriter {
     pub(super) async fn continue_wait(&self, wait: HeadMemoryWait) -> Result<(), WriteError> {
         let budget = self.context.config.storage_max_head_bytes.as_usize();
         loop {
+            // Memory peaks while a flush encodes its blocks, so the end of the flush would be too late for this.
+            if is_memory_nearly_full() {
+                self.heads.readers.stop_long_readers();
+            }
             let freed = self.flushes.memory_freed.notified();
             if self.heads.memory_bytes() < budget {
                 return Ok(());
