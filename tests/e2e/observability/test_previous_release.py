@@ -293,3 +293,20 @@ def test_commands_print_the_same_output(releases: list[Deployment]) -> None:
 )
 def test_the_comparison_accepts_only_additions(old: Outcome, new: Outcome, is_compatible: bool) -> None:
     assert (not differences(old, new)) == is_compatible
+
+
+@pytest.mark.parametrize(
+    ("route", "metrics", "is_compatible"),
+    [
+        ("search", '{"totalJobs": 1}', True),
+        ("metrics/query_range", '{"totalJobs": 1}', True),
+        ("search", '{"totalJobs": 1, "inspectedBytes": 7}', False),
+        ("search", '{"inspectedBytes": "7"}', False),
+        ("search/tags", '{"totalJobs": 1}', False),
+    ],
+)
+def test_an_omitted_scan_counter_is_zero(route: str, metrics: str, is_compatible: bool) -> None:
+    request = f"tempo/api/{route}?limit=1"
+    old = parse_response(request, 200, '{"metrics": {"totalJobs": 1, "inspectedBytes": "7"}}')
+    new = parse_response(request, 200, f'{{"metrics": {metrics}}}')
+    assert (not differences(old, new)) == is_compatible

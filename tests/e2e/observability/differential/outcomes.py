@@ -13,6 +13,9 @@ from typing import Any
 # Only the types of these fields are compared. Two runs of one release choose different exemplars.
 # How much a limited search inspects depends on the placement.
 VARYING_QUERY_FIELDS = re.compile(r"inspectedBytes|inspectedSpans|exemplars")
+# These responses omit a counter that is 0, as in protobuf's JSON mapping. With some placements, all pages of a query are cached,
+# and it reads no bytes.
+OMITS_ZERO_COUNTERS = re.compile(r"tempo/api/(search|metrics/query|metrics/query_range)(\?|$)")
 VARYING_VTCTL_FIELDS = re.compile(
     # The build, long random ids, sizes and timings.
     r"app_version|commit|cluster|deployment|incarnation|(.*[._])?(?<!max_)bytes|share|size|uploaded|objects|query_cpu.*|(node\.)?lease_ms"
@@ -59,7 +62,10 @@ def parse_response(request: str, status: int, body: str) -> Outcome:
     if status != 200:
         return Outcome(status)
     if not request.startswith("logsql/query?"):
-        content = mask(json.loads(body), VARYING_QUERY_FIELDS)
+        content = json.loads(body)
+        if OMITS_ZERO_COUNTERS.match(request):
+            content["metrics"] = {"inspectedBytes": "0", "inspectedSpans": "0", **content["metrics"]}
+        content = mask(content, VARYING_QUERY_FIELDS)
         if request.startswith("prometheus/"):
             # A first warning is a change of the result, not a new field.
             content["warnings"] = sorted(content.get("warnings", []))
