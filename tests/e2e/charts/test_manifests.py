@@ -25,6 +25,8 @@ CASES = [
     ("vt-cluster", "../released/0.3.0/vt-cluster-values.yaml"),
     ("vt-cluster", "../released/0.4.0/vt-cluster-values.yaml"),
     ("vt-cluster", "../released/0.5.0/vt-cluster-values.yaml"),
+    ("vt-cluster", "../released/0.6.0/vt-cluster-values.yaml"),
+    ("vt-cluster", "../released/0.6.0/federation.yaml"),
     ("vt-single", None),
     ("vt-single", "single-everything.yaml"),
     ("vt-single", "single-victoriatraces.yaml"),
@@ -36,6 +38,8 @@ CASES = [
     ("vt-single", "../released/0.3.0/vt-single-values.yaml"),
     ("vt-single", "../released/0.4.0/vt-single-values.yaml"),
     ("vt-single", "../released/0.5.0/vt-single-values.yaml"),
+    ("vt-single", "../released/0.6.0/vt-single-values.yaml"),
+    ("vt-single", "../released/0.6.0/federation.yaml"),
 ]
 # Custom resources, which have no schema here.
 CUSTOM_RESOURCES = {"VMServiceScrape", "ServiceMonitor", "HTTPRoute", "Certificate", "Issuer", "PrometheusRule"}

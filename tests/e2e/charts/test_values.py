@@ -374,7 +374,7 @@ def test_values_of_a_parent_chart_are_accepted():
     template("vt-cluster", None, "--set", "global.storageClass=x", "--set", "enabled=true", "--set", "tags.tracing=true")
 
 
-@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"])
+@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"])
 @pytest.mark.parametrize("chart", ["vt-cluster", "vt-single"])
 def test_released_values_files_still_work(tmp_path, chart, version):
     """Such a file also keeps its resource requests."""

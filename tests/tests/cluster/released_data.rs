@@ -4,6 +4,7 @@
 mod backups;
 mod derived;
 mod exports;
+pub(crate) mod federation;
 mod lease;
 mod lifecycle;
 pub(crate) mod releases;

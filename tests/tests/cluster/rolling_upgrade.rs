@@ -4,6 +4,8 @@
 //! `scripts/test-long.sh` selects tests by the version in their names, so that each of its parts compiles one release.
 
 use super::killed_in_transfer::{slow_transfer_layout, wait_for_transfer};
+use super::released_data::federation::{FederationBinaries, check_federation};
+use super::released_data::released_dir;
 use super::under_load;
 use serde_json::json;
 use tests::cluster::ClusterLayout;
@@ -11,7 +13,7 @@ use tests::documents::{ManualPage, OperatorShell};
 use tests::process::Server;
 use tests::release;
 
-const LAST_RELEASE: &str = "ba235f1a";
+const LAST_RELEASE: &str = "efdfd6df";
 
 #[test]
 fn nodes_of_release_0_1_0_serve_with_current_nodes() {
@@ -29,6 +31,11 @@ fn nodes_of_release_0_4_0_serve_with_current_nodes() {
 }
 
 #[test]
+fn nodes_of_release_0_5_0_serve_with_current_nodes() {
+    upgrade_from("ba235f1a");
+}
+
+#[test]
 fn nodes_of_the_last_release_serve_with_current_nodes() {
     upgrade_from(LAST_RELEASE);
 }
@@ -39,8 +46,24 @@ fn rebalancing_that_release_0_4_0_began_continues_during_the_upgrade() {
 }
 
 #[test]
+fn rebalancing_that_release_0_5_0_began_continues_during_the_upgrade() {
+    upgrade_during_rebalancing("ba235f1a");
+}
+
+#[test]
 fn rebalancing_that_the_last_release_began_continues_during_the_upgrade() {
     upgrade_during_rebalancing(LAST_RELEASE);
+}
+
+#[test]
+fn the_deployments_of_a_federation_are_upgraded_from_the_last_release_in_any_order() {
+    let Some(bin_dir) = release::binary_dir(LAST_RELEASE) else {
+        return;
+    };
+    let released = Some(bin_dir.as_path());
+    for (local, remote) in [(released, None), (None, released)] {
+        check_federation(&released_dir().join(LAST_RELEASE), FederationBinaries { local, remote });
+    }
 }
 
 fn upgrade_during_rebalancing(commit: &str) {

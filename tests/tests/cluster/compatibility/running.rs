@@ -15,7 +15,7 @@ use regex::Regex;
 use std::path::{Path, PathBuf};
 use tests::deployment::{Deployment, Topology};
 use tests::process::Server;
-use tests::wait::eventually;
+use tests::wait::{ensure, eventually};
 
 /// Number of runs per recording. Only items common to all runs are kept, because the rest depend on timing.
 const RECORDED_RUNS: usize = 3;
@@ -113,6 +113,13 @@ fn headings(topology: Topology) -> InterfaceItems {
 pub(super) fn record(release: &RecordedRelease, topology: Topology) {
     let run = || {
         let deployment = start(&release.folder, topology, Some(release.bin_dir.clone()));
+        // The warning about the killed leader's lease lasts only a moment, so a test could miss it.
+        for node in deployment.storage() {
+            eventually(|| {
+                let report = node.get_json("/cluster/bucket");
+                ensure(report["warnings"].as_array().is_none_or(Vec::is_empty), &report)
+            });
+        }
         let mut interface = PublicInterface::default();
         // Gauges and reports are filled in the background, so a second pass finds those that were not ready in the
         // first.

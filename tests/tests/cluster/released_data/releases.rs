@@ -4,7 +4,7 @@ use super::released_dir;
 use std::collections::BTreeSet;
 
 /// The folders in `tests/released`, oldest first.
-pub(crate) const FOLDERS: [&str; 5] = ["3e252c0", "8dc40d5c", "f98425a6", "5fe604ee", "ba235f1a"];
+pub(crate) const FOLDERS: [&str; 6] = ["3e252c0", "8dc40d5c", "f98425a6", "5fe604ee", "ba235f1a", "efdfd6df"];
 
 /// Defines a test named `CHECK::VERSION` for the given release and each later one. It calls the function `CHECK` with
 /// the release's folder.
@@ -31,6 +31,10 @@ macro_rules! test_releases_since {
     };
     (@from v0_5_0, $check:ident) => {
         test_releases_since!(@test v0_5_0, 4, $check);
+        test_releases_since!(@from v0_6_0, $check);
+    };
+    (@from v0_6_0, $check:ident) => {
+        test_releases_since!(@test v0_6_0, 5, $check);
     };
     (@test $version:ident, $index:literal, $check:ident) => {
         #[test]
