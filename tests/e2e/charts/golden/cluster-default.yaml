@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   maxUnavailable: 1
   selector:
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   maxUnavailable: 1
   selector:
@@ -52,8 +52,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   maxUnavailable: 1
   selector:
@@ -71,8 +71,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
   name: traces-vt-cluster
   namespace: tracing
 automountServiceAccountToken: false
@@ -88,8 +88,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
   annotations:
     argocd.argoproj.io/hook: PreSync
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
@@ -108,8 +108,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 data:
   bootstrapExpect: "3"
 ---
@@ -124,8 +124,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
   annotations:
     argocd.argoproj.io/hook: PreSync
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
@@ -148,8 +148,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 rules:
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [traces-vt-cluster-vtstorage], verbs: [get]}
   - {apiGroups: [""], resources: [namespaces], resourceNames: ["tracing"], verbs: [get]}
@@ -165,8 +165,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
   annotations:
     argocd.argoproj.io/hook: PreSync
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
@@ -186,8 +186,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: traces-vt-cluster-vtstorage}
 subjects:
   - {kind: ServiceAccount, name: traces-vt-cluster, namespace: tracing}
@@ -203,8 +203,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   type: ClusterIP
   selector:
@@ -226,8 +226,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   type: ClusterIP
   selector:
@@ -248,8 +248,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   clusterIP: None
   # Nodes must find each other even while they are not ready.
@@ -272,8 +272,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   replicas: 2
   strategy:
@@ -294,8 +294,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.6.0
-        helm.sh/chart: vt-cluster-0.6.0
+        app.kubernetes.io/version: 0.7.0
+        helm.sh/chart: vt-cluster-0.7.0
     spec:
       serviceAccountName: traces-vt-cluster
       automountServiceAccountToken: false
@@ -336,7 +336,7 @@ spec:
           ports:
             - {name: http, containerPort: 10481}
             - {name: otlpgrpc-tcp, containerPort: 4317}
-          image: vt/vt:0.6.0
+          image: vt/vt:0.7.0
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
@@ -382,8 +382,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   replicas: 2
   strategy:
@@ -404,8 +404,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.6.0
-        helm.sh/chart: vt-cluster-0.6.0
+        app.kubernetes.io/version: 0.7.0
+        helm.sh/chart: vt-cluster-0.7.0
     spec:
       serviceAccountName: traces-vt-cluster
       automountServiceAccountToken: false
@@ -444,7 +444,7 @@ spec:
             - "--storageNode=traces-vt-cluster-vtstorage.tracing.svc.cluster.local:10491"
           ports:
             - {name: http, containerPort: 10471}
-          image: vt/vt:0.6.0
+          image: vt/vt:0.7.0
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
@@ -490,8 +490,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   replicas: 3
   serviceName: traces-vt-cluster-vtstorage
@@ -512,8 +512,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.6.0
-        helm.sh/chart: vt-cluster-0.6.0
+        app.kubernetes.io/version: 0.7.0
+        helm.sh/chart: vt-cluster-0.7.0
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
     spec:
@@ -587,14 +587,14 @@ spec:
             - name: BOOTSTRAP_EXPECT
               valueFrom: {configMapKeyRef: {name: traces-vt-cluster-vtstorage, key: bootstrapExpect}}
             - name: VT_cluster_secretOptional
-              valueFrom: {secretKeyRef: {name: traces-vt-cluster-cluster, key: optional-0.6.0, optional: true}}
+              valueFrom: {secretKeyRef: {name: traces-vt-cluster-cluster, key: optional-0.7.0, optional: true}}
             - name: VTCTL_ADDR
               value: 127.0.0.1:10491
             - name: VTCTL_CLUSTER_SECRETFILE
               value: /etc/vt/cluster/secret
           ports:
             - {name: http, containerPort: 10491}
-          image: vt/vt:0.6.0
+          image: vt/vt:0.7.0
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
@@ -767,15 +767,15 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: traces-vt-cluster-cluster-secret-1767ef44
+  name: traces-vt-cluster-cluster-secret-b99381fd
   namespace: tracing
   labels:
     app.kubernetes.io/component: cluster
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
   annotations:
     argocd.argoproj.io/hook: PreSync
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
@@ -797,8 +797,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.6.0
-        helm.sh/chart: vt-cluster-0.6.0
+        app.kubernetes.io/version: 0.7.0
+        helm.sh/chart: vt-cluster-0.7.0
     spec:
       restartPolicy: Never
       serviceAccountName: traces-vt-cluster-cluster-secret
@@ -882,8 +882,8 @@ spec:
             - "traces-vt-cluster-cluster"
             - "{\"annotations\":{\"argocd.argoproj.io/sync-options\":\"Prune=false\",\"helm.sh/resource-policy\":\"keep\",\"meta.helm.sh/release-name\":\"traces\",\"meta.helm.sh/release-namespace\":\"tracing\"},\"labels\":{\"app.kubernetes.io/managed-by\":\"Helm\"},\"name\":\"traces-vt-cluster-cluster\"}"
             - "/apis/apps/v1/namespaces/tracing/statefulsets/traces-vt-cluster-vtstorage"
-            - "optional-0.6.0"
-          image: vt/vt:0.6.0
+            - "optional-0.7.0"
+          image: vt/vt:0.7.0
           imagePullPolicy: Never
           # Shows the last output in `kubectl describe`.
           terminationMessagePolicy: FallbackToLogsOnError
@@ -910,8 +910,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
   name: traces-vt-cluster-vtstorage-test
   namespace: tracing
 spec:
@@ -946,7 +946,7 @@ spec:
         - "/cluster/in_sync?wait=60s&allow_rebalancing=true"
         - "--addr=traces-vt-cluster-vtstorage.tracing.svc.cluster.local:10491"
         - "--cluster.secretFile=/etc/vt/cluster/secret"
-      image: vt/vt:0.6.0
+      image: vt/vt:0.7.0
       imagePullPolicy: Never
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
@@ -982,8 +982,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
   name: traces-vt-cluster-vtinsert-test
   namespace: tracing
 spec:
@@ -1017,7 +1017,7 @@ spec:
         - "/-/ready"
         - "--addr=traces-vt-cluster-vtinsert.tracing.svc.cluster.local:10481"
         - "--cluster.secretFile=/etc/vt/cluster/secret"
-      image: vt/vt:0.6.0
+      image: vt/vt:0.7.0
       imagePullPolicy: Never
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
@@ -1053,8 +1053,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
   name: traces-vt-cluster-vtselect-test
   namespace: tracing
 spec:
@@ -1088,7 +1088,7 @@ spec:
         - "/select/jaeger/api/services"
         - "--addr=traces-vt-cluster-vtselect.tracing.svc.cluster.local:10471"
         - "--cluster.secretFile=/etc/vt/cluster/secret"
-      image: vt/vt:0.6.0
+      image: vt/vt:0.7.0
       imagePullPolicy: Never
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
@@ -1123,8 +1123,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
   annotations:
     argocd.argoproj.io/hook: PreSync
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
@@ -1148,8 +1148,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.6.0
-        helm.sh/chart: vt-cluster-0.6.0
+        app.kubernetes.io/version: 0.7.0
+        helm.sh/chart: vt-cluster-0.7.0
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
@@ -1329,7 +1329,7 @@ spec:
             - "3"
             - "0"
             - "true"
-          image: vt/vt:0.6.0
+          image: vt/vt:0.7.0
           imagePullPolicy: Never
           # Shows the last output in `kubectl describe`.
           terminationMessagePolicy: FallbackToLogsOnError

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -40,8 +40,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -73,8 +73,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -100,8 +100,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -124,8 +124,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -148,8 +148,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -173,8 +173,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   name: traces-vt-cluster
   namespace: tracing
@@ -198,8 +198,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -218,8 +218,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -238,8 +238,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -258,8 +258,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -284,8 +284,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -309,8 +309,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -336,8 +336,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -360,8 +360,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.6.0
-        helm.sh/chart: vt-cluster-0.6.0
+        app.kubernetes.io/version: 0.7.0
+        helm.sh/chart: vt-cluster-0.7.0
         team: tracing
       annotations:
         owner: tracing
@@ -407,7 +407,7 @@ spec:
           ports:
             - {name: http, containerPort: 10481}
             - {name: otlpgrpc-tcp, containerPort: 4317}
-          image: registry.example/vt/vt:0.6.0
+          image: registry.example/vt/vt:0.7.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -455,8 +455,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -479,8 +479,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.6.0
-        helm.sh/chart: vt-cluster-0.6.0
+        app.kubernetes.io/version: 0.7.0
+        helm.sh/chart: vt-cluster-0.7.0
         team: tracing
       annotations:
         owner: tracing
@@ -534,7 +534,7 @@ spec:
             - "--storageNode=traces-vt-cluster-vtstorage.tracing.svc.cluster.local:10491"
           ports:
             - {name: http, containerPort: 10471}
-          image: registry.example/vt/vt:0.6.0
+          image: registry.example/vt/vt:0.7.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -580,8 +580,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -611,8 +611,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -639,8 +639,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -664,8 +664,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.6.0
-        helm.sh/chart: vt-cluster-0.6.0
+        app.kubernetes.io/version: 0.7.0
+        helm.sh/chart: vt-cluster-0.7.0
         team: tracing
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -757,7 +757,7 @@ spec:
               value: /etc/vt/cluster/secret
           ports:
             - {name: http, containerPort: 10491}
-          image: registry.example/vt/vt:0.6.0
+          image: registry.example/vt/vt:0.7.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -944,8 +944,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -979,8 +979,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     owner: tracing
@@ -1013,8 +1013,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     release: prometheus
     team: tracing
   name: traces-vt-cluster-vtselect
@@ -1045,8 +1045,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   name: traces-vt-cluster-vtinsert
   namespace: tracing
@@ -1076,8 +1076,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   name: traces-vt-cluster-vtstorage
   namespace: tracing
@@ -1109,8 +1109,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   name: traces-vt-cluster-vtstorage-test
   namespace: tracing
@@ -1153,7 +1153,7 @@ spec:
         - "/cluster/in_sync?wait=60s&allow_rebalancing=true"
         - "--addr=traces-vt-cluster-vtstorage.tracing.svc.cluster.local:10491"
         - "--cluster.secretFile=/etc/vt/cluster/secret"
-      image: registry.example/vt/vt:0.6.0
+      image: registry.example/vt/vt:0.7.0
       imagePullPolicy: IfNotPresent
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
@@ -1190,8 +1190,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   name: traces-vt-cluster-vtselect-test
   namespace: tracing
@@ -1228,7 +1228,7 @@ spec:
         - "/select/jaeger/api/services"
         - "--addr=traces-vt-cluster-vtselect.tracing.svc.cluster.local:10471"
         - "--cluster.secretFile=/etc/vt/cluster/secret"
-      image: registry.example/vt/vt:0.6.0
+      image: registry.example/vt/vt:0.7.0
       imagePullPolicy: IfNotPresent
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
@@ -1263,8 +1263,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
     team: tracing
   annotations:
     argocd.argoproj.io/hook: PreSync
@@ -1290,8 +1290,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.6.0
-        helm.sh/chart: vt-cluster-0.6.0
+        app.kubernetes.io/version: 0.7.0
+        helm.sh/chart: vt-cluster-0.7.0
         team: tracing
     spec:
       restartPolicy: Never
@@ -1479,7 +1479,7 @@ spec:
             - "5"
             - "0"
             - "true"
-          image: registry.example/vt/vt:0.6.0
+          image: registry.example/vt/vt:0.7.0
           imagePullPolicy: IfNotPresent
           # Shows the last output in `kubectl describe`.
           terminationMessagePolicy: FallbackToLogsOnError

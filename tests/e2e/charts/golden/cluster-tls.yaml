@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   maxUnavailable: 1
   selector:
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   maxUnavailable: 1
   selector:
@@ -52,8 +52,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   maxUnavailable: 1
   selector:
@@ -71,8 +71,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
   name: traces-vt-cluster
   namespace: tracing
 automountServiceAccountToken: false
@@ -89,8 +89,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 data:
   bootstrapExpect: "3"
 ---
@@ -106,8 +106,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 rules:
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [traces-vt-cluster-vtstorage], verbs: [get]}
   - {apiGroups: [""], resources: [namespaces], resourceNames: ["tracing"], verbs: [get]}
@@ -123,8 +123,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: traces-vt-cluster-vtstorage}
 subjects:
   - {kind: ServiceAccount, name: traces-vt-cluster, namespace: tracing}
@@ -140,8 +140,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   type: ClusterIP
   selector:
@@ -163,8 +163,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   type: ClusterIP
   selector:
@@ -185,8 +185,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   clusterIP: None
   # Nodes must find each other even while they are not ready.
@@ -209,8 +209,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   replicas: 2
   strategy:
@@ -231,8 +231,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.6.0
-        helm.sh/chart: vt-cluster-0.6.0
+        app.kubernetes.io/version: 0.7.0
+        helm.sh/chart: vt-cluster-0.7.0
     spec:
       serviceAccountName: traces-vt-cluster
       automountServiceAccountToken: false
@@ -287,7 +287,7 @@ spec:
           ports:
             - {name: http, containerPort: 10481}
             - {name: otlpgrpc-tcp, containerPort: 4317}
-          image: vt/vt:0.6.0
+          image: vt/vt:0.7.0
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
@@ -342,8 +342,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   replicas: 2
   strategy:
@@ -364,8 +364,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.6.0
-        helm.sh/chart: vt-cluster-0.6.0
+        app.kubernetes.io/version: 0.7.0
+        helm.sh/chart: vt-cluster-0.7.0
     spec:
       serviceAccountName: traces-vt-cluster
       automountServiceAccountToken: false
@@ -418,7 +418,7 @@ spec:
             - "--tlsKeyFile=/etc/vt/tls/tls.key"
           ports:
             - {name: http, containerPort: 10471}
-          image: vt/vt:0.6.0
+          image: vt/vt:0.7.0
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
@@ -473,8 +473,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
 spec:
   replicas: 3
   serviceName: traces-vt-cluster-vtstorage
@@ -495,8 +495,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.6.0
-        helm.sh/chart: vt-cluster-0.6.0
+        app.kubernetes.io/version: 0.7.0
+        helm.sh/chart: vt-cluster-0.7.0
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
     spec:
@@ -596,7 +596,7 @@ spec:
               value: /etc/vt/tls/ca.crt
           ports:
             - {name: http, containerPort: 10491}
-          image: vt/vt:0.6.0
+          image: vt/vt:0.7.0
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
@@ -788,8 +788,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
   name: traces-vt-cluster-vtinsert
   namespace: tracing
 spec:
@@ -823,8 +823,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
   name: traces-vt-cluster-vtstorage
   namespace: tracing
 spec:
@@ -861,8 +861,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
   name: traces-vt-cluster-vtstorage-test
   namespace: tracing
 spec:
@@ -898,7 +898,7 @@ spec:
         - "--addr=traces-vt-cluster-vtstorage.tracing.svc.cluster.local:10491"
         - "--bearerTokenFile=/etc/vt/operator/token"
         - "--tlsCAFile=/etc/vt/tls/ca.crt"
-      image: vt/vt:0.6.0
+      image: vt/vt:0.7.0
       imagePullPolicy: Never
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
@@ -941,8 +941,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
   name: traces-vt-cluster-vtinsert-test
   namespace: tracing
 spec:
@@ -976,7 +976,7 @@ spec:
         - "/-/ready"
         - "--addr=traces-vt-cluster-vtinsert.tracing.svc.cluster.local:10481"
         - "--tlsCAFile=/etc/vt/tls/ca.crt"
-      image: vt/vt:0.6.0
+      image: vt/vt:0.7.0
       imagePullPolicy: Never
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
@@ -1012,8 +1012,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
   name: traces-vt-cluster-vtselect-test
   namespace: tracing
 spec:
@@ -1047,7 +1047,7 @@ spec:
         - "/-/ready"
         - "--addr=traces-vt-cluster-vtselect.tracing.svc.cluster.local:10471"
         - "--tlsCAFile=/etc/vt/tls/ca.crt"
-      image: vt/vt:0.6.0
+      image: vt/vt:0.7.0
       imagePullPolicy: Never
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
@@ -1082,8 +1082,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-cluster-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-cluster-0.7.0
   annotations:
     argocd.argoproj.io/hook: PreSync
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
@@ -1107,8 +1107,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.6.0
-        helm.sh/chart: vt-cluster-0.6.0
+        app.kubernetes.io/version: 0.7.0
+        helm.sh/chart: vt-cluster-0.7.0
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
@@ -1292,7 +1292,7 @@ spec:
             - "--tlsCertFile=/etc/vt/tls/tls.crt"
             - "--tlsKeyFile=/etc/vt/tls/tls.key"
             - "--bearerTokenFile=/etc/vt/operator/token"
-          image: vt/vt:0.6.0
+          image: vt/vt:0.7.0
           imagePullPolicy: Never
           # Shows the last output in `kubectl describe`.
           terminationMessagePolicy: FallbackToLogsOnError

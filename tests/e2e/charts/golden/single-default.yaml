@@ -8,8 +8,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-single
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-single-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-single-0.7.0
   name: traces-vt-single
   namespace: tracing
 automountServiceAccountToken: false
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-single
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-single-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-single-0.7.0
 spec:
   type: ClusterIP
   selector:
@@ -48,8 +48,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-single
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-single-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-single-0.7.0
 spec:
   replicas: 1
   serviceName: traces-vt-single-server
@@ -67,8 +67,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-single
-        app.kubernetes.io/version: 0.6.0
-        helm.sh/chart: vt-single-0.6.0
+        app.kubernetes.io/version: 0.7.0
+        helm.sh/chart: vt-single-0.7.0
     spec:
       serviceAccountName: traces-vt-single
       automountServiceAccountToken: false
@@ -99,7 +99,7 @@ spec:
           ports:
             - {name: http, containerPort: 10428}
             - {name: otlpgrpc-tcp, containerPort: 4317}
-          image: vt/vt:0.6.0
+          image: vt/vt:0.7.0
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
@@ -144,8 +144,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-single
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: vt-single-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: vt-single-0.7.0
   name: traces-vt-single-server-test
   namespace: tracing
 spec:
@@ -179,7 +179,7 @@ spec:
         - "get"
         - "/select/jaeger/api/services"
         - "--addr=traces-vt-single-server.tracing.svc.cluster.local:10428"
-      image: vt/vt:0.6.0
+      image: vt/vt:0.7.0
       imagePullPolicy: Never
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
