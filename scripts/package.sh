@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# package.sh BINARIES [TARGET]: builds a .tar.gz and, if dpkg-deb is installed, a .deb from the binaries in the directory BINARIES, and
-# prints their paths. Both contain the same files. Configuration and units come from deploy/package and deploy/systemd.
+# package.sh BINARIES [TARGET]: builds a .tar.gz and, if dpkg-deb is installed, a .deb from vtsingle and vtctl in the directory BINARIES,
+# and prints their paths. Both contain the same files. Configuration and units come from deploy/package and deploy/systemd.
 #
 #   PACKAGE_GZIP  compression level, from 1 to 9 (default: 9)
 #   VTCTL         a native vtctl to generate shell completions, if BINARIES is cross-compiled
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-binaries=(vtsingle vtstorage vtinsert vtselect vtctl)
+binaries=(vtsingle vtctl)
 
 die() { printf 'package.sh: %s\n' "$*" >&2; exit 1; }
 
@@ -41,6 +41,7 @@ doc=$tree/usr/share/doc/vt
 mkdir -p "$tree"/usr/{bin,lib/systemd/system} "$doc" "$tree/etc/vt"
 for name in "${binaries[@]}"; do "${cross}strip" --strip-debug -o "$tree/usr/bin/$name" "$built/$name"; done
 chmod 755 "$tree"/usr/bin/*
+"$root/scripts/link-servers.sh" "$tree/usr/bin"
 for entry in bash:bash-completion/completions/vtctl zsh:zsh/vendor-completions/_vtctl fish:fish/vendor_completions.d/vtctl.fish; do
   file=$tree/usr/share/${entry#*:}
   mkdir -p "${file%/*}"
@@ -58,8 +59,8 @@ find "$doc" -name __pycache__ -prune -exec rm -r {} +
 chmod -R u=rwX,go=rX "$doc"
 
 archive=$target/vt-$version-linux-$arch.tar.gz
-# Files only, so that unpacking at / does not change existing directories.
-(cd "$tree" && find . -type f | sort) \
+# Files only, so that unpacking at / does not change existing directories. Of several hard links, only the first can be extracted alone.
+(cd "$tree" && echo ./usr/bin/vtsingle && find . -type f ! -path ./usr/bin/vtsingle | sort) \
   | tar -C "$tree" --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -c -T - | gzip -n -"$level" >"$archive.new"
 mv "$archive.new" "$archive"
 printf '%s\n' "$archive"
@@ -81,8 +82,8 @@ depends() {
   fi
 }
 
-# The result of du would depend on the file system.
-kib=$(find "$tree" -type f -printf '%s\n' | awk '{ sum += int(($1 + 1023) / 1024) } END { print sum }')
+# The result of du would depend on the file system. Hard links count once.
+kib=$(find "$tree" -type f -printf '%i %s\n' | awk '!seen[$1]++ { sum += int(($2 + 1023) / 1024) } END { print sum }')
 mkdir "$tree/DEBIAN"
 cat >"$tree/DEBIAN/control" <<END
 Package: vt

@@ -11,9 +11,10 @@ RUN --mount=type=cache,target=/cache,id=vt-build \
     --mount=type=cache,target=/usr/local/cargo/registry,id=vt-registry \
     VT_CACHE_DIR=/cache make build \
     && mkdir /out \
-    && for name in vtsingle vtinsert vtstorage vtselect vtctl; do \
+    && for name in vtsingle vtctl; do \
          strip --strip-debug -o "/out/$name" "/cache/target/release/$name"; \
        done \
+    && scripts/link-servers.sh /out \
     && scripts/release/components.py "$(rustc --print host-tuple)" >/licenses.txt
 
 FROM debian:bookworm-slim

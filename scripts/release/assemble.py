@@ -22,7 +22,9 @@ from archives import Entry, Packer
 from image import image
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-PROGRAMS = ["vtsingle", "vtstorage", "vtinsert", "vtselect", "vtctl"]
+PROGRAMS = ["vtsingle", "vtctl"]
+# The other names of vtsingle: see scripts/link-servers.sh.
+LINKED_SERVERS = ["vtstorage", "vtinsert", "vtselect"]
 VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 CHARTS = sorted(path.parent for path in ROOT.glob("deploy/helm/*/Chart.yaml"))
 TARGETS = {"amd64": "x86_64-unknown-linux-gnu", "arm64": "aarch64-unknown-linux-gnu"}
@@ -123,6 +125,7 @@ def assemble(options: argparse.Namespace, out: pathlib.Path) -> None:
     programs = [folders[0] / name for name in PROGRAMS]
     below = base.base_for(programs)
     own = {f"usr/local/bin/{program.name}": Entry(stripped(program), mode=0o755) for program in programs}
+    own |= {f"usr/local/bin/{name}": Entry(hard_link="usr/local/bin/vtsingle", mode=0o755) for name in LINKED_SERVERS}
     own["usr/share/doc/vt/LICENSE"] = Entry((ROOT / "LICENSE").read_bytes())
     own["usr/share/doc/vt/licenses.txt"] = Entry(licences)
     files = {

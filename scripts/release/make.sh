@@ -4,7 +4,7 @@
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
-binaries=(vtsingle vtstorage vtinsert vtselect vtctl)
+binaries=(vtsingle vtctl)
 arm=aarch64-unknown-linux-gnu
 
 die() { printf 'release: %s\n' "$*" >&2; exit 1; }

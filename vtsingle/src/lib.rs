@@ -2,8 +2,10 @@
 //! and shuts down gracefully. This crate only wires the components together and has no logic of its own.
 
 mod config;
+mod server;
 
 pub use config::{SingleConfig, command};
+pub use server::Server;
 
 use axum::Router;
 use common_base::config::{EffectiveFlags, Period};
@@ -13,9 +15,10 @@ use common_base::tls::ServerTls;
 use common_model::ids::TenantId;
 use common_server::access::{AdminRequestGuard, ClusterSecrets, RoutePermissions};
 use common_server::http::{ServerLifecycle, bind};
-use common_server::process::{ServerProcess, SetupError};
+use common_server::process::{ServerProcess, SetupError, WorkerThreads};
 use common_server::tenancy::TenantLimiter;
 use std::path::Path;
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -47,11 +50,23 @@ pub enum SingleNodeError {
     ClusterDirectory(String, String),
 }
 
+/// Runs this process as `vtsingle`. `release_free_pages` belongs to the allocator, which only binaries link.
+pub fn main(release_free_pages: fn()) -> ExitCode {
+    common_server::process::main(
+        "vtsingle",
+        WorkerThreads::AllCores,
+        command(),
+        |config: &SingleConfig| (&config.logger, &config.memory),
+        release_free_pages,
+        run,
+    )
+}
+
 /// Runs until SIGTERM or SIGINT, then finishes the requests in flight and closes the engine.
 ///
 /// # Errors
 /// Fails if a socket cannot be bound, a file cannot be read, or the engine cannot be opened or closed.
-pub async fn run(
+async fn run(
     mut config: SingleConfig,
     mut flags: EffectiveFlags,
     metrics: MetricsRegistry,

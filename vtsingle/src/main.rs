@@ -1,17 +1,15 @@
-//! The `vtsingle` binary: sets up flags, logging and metrics, then calls [`vtsingle::run`].
+//! The binary that contains all four servers. Its name selects one: see [`Server`].
 
-use common_server::process::WorkerThreads;
 use std::process::ExitCode;
-use vtsingle::SingleConfig;
+use vtsingle::Server;
 
 fn main() -> ExitCode {
     common_base::version::set_commit(common_base::build_commit!());
-    common_server::process::main(
-        "vtsingle",
-        WorkerThreads::AllCores,
-        vtsingle::command(),
-        |config: &SingleConfig| (&config.logger, &config.memory),
-        common_allocator::release_free_pages,
-        vtsingle::run,
-    )
+    let server_main = match Server::for_this_process() {
+        Server::Single => vtsingle::main,
+        Server::Storage => vtstorage::node::main,
+        Server::Insert => vtinsert::node::main,
+        Server::Select => vtselect::node::main,
+    };
+    server_main(common_allocator::release_free_pages)
 }

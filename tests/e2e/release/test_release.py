@@ -33,12 +33,10 @@ def assemble(checkout, out, *arguments, umask=0o022, **variables):
 
 @pytest.fixture(scope="module")
 def programs(tmp_path_factory):
-    """The two binaries that the tests run. Small stand-ins replace the others, which would be slow to compress."""
+    """The binaries without their symbols, which would be slow to compress."""
     folder = tmp_path_factory.mktemp("programs")
     for name in ("vtsingle", "vtctl"):
         subprocess.run(["strip", "-o", folder / name, BINARIES / name], check=True)
-    for name in ("vtstorage", "vtinsert", "vtselect"):
-        shutil.copy("/bin/true", folder / name)
     return folder
 
 
@@ -131,6 +129,14 @@ def test_the_image_runs_as_its_user_and_stores_a_span(runnable, tmp_path):
         server.kill()
     assert runnable.run("bash", "-c", "getent passwd $UID") == (0, "vt:x:1000:1000::/:/bin/false\n")
     assert runnable.run("bash", "-c", "test -O /storage/operator.token")[0] == 0
+
+
+@pytest.mark.parametrize("name", ["vtstorage", "vtinsert", "vtselect"])
+def test_each_server_is_a_link_to_one_binary(runnable, name):
+    folder = runnable.root / "usr/local/bin"
+    assert (folder / name).samefile(folder / "vtsingle")
+    status, printed = runnable.run(name, "--version")
+    assert status == 0 and printed.startswith(f"{name} {VERSION} "), printed
 
 
 def test_the_image_has_the_tools_of_the_charts_scripts(runnable):

@@ -37,6 +37,7 @@ mod private_files;
 mod retention_rules;
 mod routes;
 mod separate_clusters;
+mod server_names;
 mod silent_failures;
 mod sso;
 mod tenant_admin;

@@ -20,17 +20,30 @@ use common_model::time::UnixNanos;
 use common_model::today::CurrentTimeBounds;
 use common_server::access::RoutePermissions;
 use common_server::http::bind;
-use common_server::process::{FrontendNode, SetupError};
+use common_server::process::{FrontendNode, SetupError, WorkerThreads};
 use common_server::tenancy::TenantLimiter;
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// Runs this process as `vtinsert`. `release_free_pages` belongs to the allocator, which only binaries link.
+pub fn main(release_free_pages: fn()) -> ExitCode {
+    common_server::process::main(
+        "vtinsert",
+        WorkerThreads::AllCores,
+        command(),
+        |config: &InsertNodeConfig| (&config.logger, &config.memory),
+        release_free_pages,
+        run,
+    )
+}
 
 /// Runs until SIGTERM or SIGINT, then completes in-flight requests. The node is healthy once it has received the
 /// cluster state.
 ///
 /// # Errors
 /// Fails if a socket cannot be bound, a file cannot be read, or no storage node is configured.
-pub async fn run(
+async fn run(
     mut config: InsertNodeConfig,
     mut flags: EffectiveFlags,
     metrics: MetricsRegistry,

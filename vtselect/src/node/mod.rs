@@ -16,25 +16,34 @@ use common_base::telemetry::MetricsRegistry;
 use common_plan::schedule::QueryThreadPool;
 use common_server::access::RoutePermissions;
 use common_server::http::bind;
-use common_server::process::{FrontendNode, SetupError};
+use common_server::process::{FrontendNode, SetupError, WorkerThreads};
 use common_server::running_queries::queries_openapi;
 use common_server::tenancy::TenantLimiter;
 use std::io;
+use std::process::ExitCode;
 use std::sync::Arc;
 use storage::OptionalClusterSource;
 use vtselect_runner::query::DownsamplingClient;
 use vtselect_runner::query::cluster::ClusterSource;
+
+/// Runs this process as `vtselect`. `release_free_pages` belongs to the allocator, which only binaries link.
+pub fn main(release_free_pages: fn()) -> ExitCode {
+    common_server::process::main(
+        "vtselect",
+        WorkerThreads::HalfOfCores,
+        command(),
+        |config: &SelectNodeConfig| (&config.logger, &config.memory),
+        release_free_pages,
+        run,
+    )
+}
 
 /// Runs until SIGTERM or SIGINT, then finishes the queries in flight. The node is healthy once it has received the
 /// cluster state, or knows that it only federates.
 ///
 /// # Errors
 /// Fails if a socket cannot be bound, a file cannot be read, or neither storage nodes nor members are configured.
-pub async fn run(
-    mut config: SelectNodeConfig,
-    flags: EffectiveFlags,
-    metrics: MetricsRegistry,
-) -> Result<(), SetupError> {
+async fn run(mut config: SelectNodeConfig, flags: EffectiveFlags, metrics: MetricsRegistry) -> Result<(), SetupError> {
     config.select.memory_budget = config.memory.budget(ProcessRole::Select);
     let http = bind(&config.http_listen_addr).await?;
     let storage_nodes = storage::storage_nodes(&config)?;

@@ -24,10 +24,11 @@ use common_base::tls::ServerTls;
 use common_cluster::{ClusterSettings, ExplicitFlags, PeerNode};
 use common_server::access::{AccessRequirement, AdminRequestGuard, RoutePermissions};
 use common_server::http::{ServerLifecycle, bind};
-use common_server::process::{ServerProcess, SetupError, ShutdownSignals};
+use common_server::process::{ServerProcess, SetupError, ShutdownSignals, WorkerThreads};
 use common_server::rpc::{IdleKeepalive, NodeClientPool, NodeCredentials, write_frames};
 use common_server::running_queries::queries_router;
 use std::net::SocketAddr;
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 use store::EngineStoreAdapter;
@@ -74,12 +75,24 @@ pub enum StorageNodeError {
     Cluster(String),
 }
 
+/// Runs this process as `vtstorage`. `release_free_pages` belongs to the allocator, which only binaries link.
+pub fn main(release_free_pages: fn()) -> ExitCode {
+    common_server::process::main(
+        "vtstorage",
+        WorkerThreads::HalfOfCores,
+        command(),
+        |config: &StorageNodeConfig| (&config.logger, &config.memory),
+        release_free_pages,
+        run,
+    )
+}
+
 /// Runs the node until SIGTERM or SIGINT. It then transfers Raft leadership, finishes in-flight requests and closes the
 /// engine. The node reports healthy once it is a cluster member.
 ///
 /// # Errors
 /// Fails if the node cannot start or cannot continue.
-pub async fn run(
+async fn run(
     mut config: StorageNodeConfig,
     mut flags: EffectiveFlags,
     metrics: MetricsRegistry,
