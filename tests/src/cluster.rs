@@ -16,6 +16,9 @@ use std::time::{Duration, Instant};
 /// The cluster secret used by [`ClusterLayout::with_secret`].
 pub const SECRET: &str = "the secret of this cluster, long enough";
 
+/// The number of slots of a production cluster.
+pub const PRODUCTION_SLOTS: u16 = 1_024;
+
 /// Number of running clusters that hold a [`ClusterPermit`].
 static RUNNING_CLUSTERS: Mutex<usize> = Mutex::new(0);
 static PERMIT_RELEASED: Condvar = Condvar::new();
@@ -49,6 +52,9 @@ pub struct ClusterLayout {
     pub insert: usize,
     pub select: usize,
     pub replication_factor: u8,
+    /// Unoptimized binaries spend much of their time per slot, so only `make test-long` defaults to
+    /// [`PRODUCTION_SLOTS`]. Binaries from `binary_dir` always use those, because not every release has the flag.
+    pub slots: u16,
     /// Extra flags for the storage nodes.
     pub storage_flags: Vec<String>,
     /// Extra flags for the insert nodes.
@@ -72,6 +78,7 @@ impl Default for ClusterLayout {
             insert: 1,
             select: 1,
             replication_factor: 2,
+            slots: crate::short_or_long(64, PRODUCTION_SLOTS),
             storage_flags: Vec::new(),
             insert_flags: Vec::new(),
             ca_pem: None,
@@ -94,6 +101,13 @@ pub struct Cluster {
 impl ClusterLayout {
     pub fn replication_factor(mut self, factor: u8) -> Self {
         self.replication_factor = factor;
+        self
+    }
+
+    /// Makes each transfer move one in `one_in` of the slots.
+    pub fn transfer_share(mut self, one_in: u16) -> Self {
+        self.storage_flags
+            .push(format!("--cluster.transferSlots={}", self.slots / one_in));
         self
     }
 
@@ -188,11 +202,14 @@ impl ClusterLayout {
     }
 
     fn storage_options(&self, location: &NodeLocation, peers: &str) -> ServerOptions {
-        let options = location
+        let mut options = location
             .options(ServerBinary::Storage)
             .flag(format!("--cluster.peers={peers}"))
             .flag(format!("--cluster.advertiseAddr={}", location.addr))
             .flag(format!("--replicationFactor={}", self.replication_factor));
+        if self.binary_dir.is_none() && self.slots != PRODUCTION_SLOTS {
+            options = options.flag(format!("--debug.slots={}", self.slots));
+        }
         self.with_common_options(self.storage_flags.iter().fold(options, ServerOptions::flag))
     }
 

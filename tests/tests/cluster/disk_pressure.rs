@@ -27,12 +27,13 @@ fn disk_pressure_on_one_node_deletes_no_partition() {
     };
     let cluster = layout.start();
     let load = Workload::new(now(), 32, &[0, 2, 3, 4]);
-    under_load::preload(&cluster, &load, 600);
+    let (requests, usage) = tests::short_or_long((300, 0.901), (600, 0.902));
+    under_load::preload(&cluster, &load, requests);
     for node in &cluster.storage {
         assert_eq!(node.post("/internal/force_flush", "", b"").0, 200);
     }
     // Without the spans the disk would be just below the limit.
-    disks[0].fill_to(0.902);
+    disks[0].fill_to(usage);
     cluster.wait("the node's slots have moved to other nodes", || {
         first_node_slot_count(&cluster) == 0
     });

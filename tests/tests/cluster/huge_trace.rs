@@ -12,10 +12,20 @@ use tests::process::{Client, ServerOptions};
 
 const HUGE: TraceId = TraceId([0xaa; 16]);
 const SMALL: TraceId = TraceId([0xbb; 16]);
-const HUGE_SPANS: u64 = 60_000;
 const SPANS_PER_REQUEST: u64 = 5_000;
-const WARNING: &str = "is too large to process in full (60000 spans)";
-const FLAGS: [&str; 2] = ["--search.maxMemoryPerQuery=6MiB", "--search.maxQueryDuration=5m"];
+
+fn huge_spans() -> u64 {
+    tests::short_or_long(30_000, 60_000)
+}
+
+fn warning() -> String {
+    format!("is too large to process in full ({} spans)", huge_spans())
+}
+
+fn flags() -> [String; 2] {
+    let memory = format!("--search.maxMemoryPerQuery={}MiB", tests::short_or_long(4, 6));
+    [memory, "--search.maxQueryDuration=5m".to_owned()]
+}
 
 /// Sends both traces, and returns a time range around them as URL parameters. Each client span has one server span.
 fn send_traces(client: &Client) -> String {
@@ -41,7 +51,7 @@ fn send_traces(client: &Client) -> String {
         }
     };
     let send = |spans: Vec<Span>| assert_eq!(client.post_protobuf("/v1/traces", &protobuf(&spans)).0, 200);
-    for first in (1..=HUGE_SPANS).step_by(SPANS_PER_REQUEST as usize) {
+    for first in (1..=huge_spans()).step_by(SPANS_PER_REQUEST as usize) {
         send(Vec::from_iter(
             (first..first + SPANS_PER_REQUEST).map(|number| span(HUGE, number)),
         ));
@@ -58,12 +68,12 @@ fn find<'j>(list: &'j Value, key: &str, id: TraceId) -> &'j Value {
 fn check_lists(client: &Client, range: &str) {
     let list = client.get_json(&format!("/select/logsql/traces?query=*&order=newest&{range}"));
     let huge = find(&list["traces"], "trace_id", HUGE);
-    assert_eq!((&huge["spans"], &huge["orphans"]), (&json!(HUGE_SPANS), &json!(0)));
+    assert_eq!((&huge["spans"], &huge["orphans"]), (&json!(huge_spans()), &json!(0)));
     for query in ["%7B%7D", "%7Bkind%3Dclient%7D%3E%7Bkind%3Dserver%7D"] {
         let found = client.get_json(&format!("/select/tempo/api/search?q={query}&{range}"));
         find(&found["traces"], "traceID", SMALL);
         let huge = find(&found["traces"], "traceID", HUGE);
-        assert_eq!(huge["serviceStats"]["shop"]["spanCount"], HUGE_SPANS);
+        assert_eq!(huge["serviceStats"]["shop"]["spanCount"], huge_spans());
     }
     let graph = client.get_json(&format!("/select/logsql/calls?query=*&{range}"));
     assert!(graph["calls"].is_array());
@@ -73,9 +83,9 @@ fn check_lists(client: &Client, range: &str) {
     assert!(
         find(&found["data"], "traceID", HUGE)["warnings"]
             .to_string()
-            .contains(WARNING)
+            .contains(&warning())
     );
-    assert!(!find(&found["data"], "traceID", SMALL).to_string().contains(WARNING));
+    assert!(!find(&found["data"], "traceID", SMALL).to_string().contains(&warning()));
     assert!(client.is_partial("/select/zipkin/api/v2/traces?serviceName=shop"));
 }
 
@@ -88,10 +98,10 @@ fn check_lookups(client: &Client) {
         ("ui/outline?explain=1&trace_id=", true),
     ] {
         let huge = format!("/select/{path}{HUGE}");
-        assert!(client.get_json(&huge).to_string().contains(WARNING), "{path}");
+        assert!(client.get_json(&huge).to_string().contains(&warning()), "{path}");
         assert_eq!(client.is_partial(&huge), has_header, "{path}");
         let small = client.try_get_complete(&format!("/select/{path}{SMALL}")).unwrap();
-        assert!(!small.contains(WARNING), "{path}");
+        assert!(!small.contains(&warning()), "{path}");
     }
     let tempo = client.get_json(&format!("/select/tempo/api/v2/traces/{HUGE}"));
     assert_eq!(tempo["status"], "PARTIAL");
@@ -106,12 +116,12 @@ fn check_lookups(client: &Client) {
     });
     let (_, report) = client.post("/select/mcp", "application/json", explain.to_string().as_bytes());
     assert!(
-        report.contains("PARTIAL RESULT") && report.contains(WARNING),
+        report.contains("PARTIAL RESULT") && report.contains(&warning()),
         "{report}"
     );
 
     let rows = client.try_get_complete(&format!("/select/logsql/query?query=trace_id:={HUGE}|fields+span_id"));
-    assert_eq!(rows.unwrap().lines().count() as u64, HUGE_SPANS);
+    assert_eq!(rows.unwrap().lines().count() as u64, huge_spans());
 }
 
 /// Clients request raw traces to copy them, so they get the whole trace or an error.
@@ -129,7 +139,7 @@ fn check_raw_lookups(client: &Client) {
 
 #[test]
 fn a_huge_trace_harms_only_itself_in_vtsingle() {
-    let server = FLAGS
+    let server = flags()
         .into_iter()
         .fold(ServerOptions::default(), ServerOptions::flag)
         .start();
@@ -143,7 +153,7 @@ fn a_huge_trace_harms_only_itself_in_vtsingle() {
 fn a_huge_trace_harms_only_itself_in_a_cluster() {
     let _turn = acquire_cluster_permit();
     let mut layout = ClusterLayout::default();
-    layout.select_flags.extend(FLAGS.map(str::to_owned));
+    layout.select_flags.extend(flags());
     let cluster = layout.start();
     let range = send_traces(&cluster.insert[0]);
     for node in &cluster.storage {

@@ -11,8 +11,7 @@ pub fn slow_transfer_layout() -> ClusterLayout {
     // A light load has fewer spans to move.
     let rate = format!("--cluster.transferBytesPerSecond={}KiB", tests::short_or_long(8, 20));
     layout.storage_flags.push(rate);
-    layout.storage_flags.push("--cluster.transferSlots=32".to_owned());
-    layout
+    layout.transfer_share(32)
 }
 
 /// Waits until a transfer to the most recently joined node is running.

@@ -14,9 +14,9 @@ fn a_drained_node_hands_over_all_spans_and_leaves() {
         ..fast_rebalancing_layout()
     };
     let mut cluster = layout.start();
+    let load = under_load::load(40);
     // With few spans, the distribution could be uneven by chance.
-    let load = under_load::heavy_load(40);
-    under_load::preload(&cluster, &load, 400);
+    under_load::preload(&cluster, &load, 600);
     under_load::run(&mut cluster, &load, |cluster| {
         load.expect_rebalancing();
         let addr = cluster.storage[3].http_addr().to_string();

@@ -2,14 +2,13 @@
 //! end all nodes hold about the same amount.
 
 use super::under_load;
-use tests::cluster::ClusterLayout;
+use tests::cluster::{ClusterLayout, PRODUCTION_SLOTS};
 
 /// Returns a layout in which old epochs are sealed quickly and transfers are not throttled, so that tests do not wait
 /// long.
 pub fn fast_rebalancing_layout() -> ClusterLayout {
     let flags = [
         "--cluster.epochGrace=1s",
-        "--cluster.transferSlots=256",
         "--cluster.balanceShare=0",
         "--cluster.restoreShare=0",
     ];
@@ -17,6 +16,7 @@ pub fn fast_rebalancing_layout() -> ClusterLayout {
         storage_flags: flags.map(str::to_owned).into(),
         ..ClusterLayout::default()
     }
+    .transfer_share(4)
 }
 
 /// True if each node holds about the same number of spans.
@@ -28,7 +28,12 @@ pub fn is_balanced(spans: &[u64]) -> bool {
 #[test]
 fn a_fourth_node_takes_its_share() {
     let _turn = under_load::acquire_cluster_permit();
-    let layout = fast_rebalancing_layout();
+    // In `make test`, the other tests of rebalancing use fewer slots.
+    let layout = ClusterLayout {
+        slots: PRODUCTION_SLOTS,
+        ..fast_rebalancing_layout()
+    }
+    .transfer_share(4);
     let mut cluster = layout.clone().start();
     let before = under_load::load(30);
     under_load::preload(&cluster, &before, 600);

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use tests::cluster::{Cluster, ClusterLayout};
+use tests::cluster::{Cluster, ClusterLayout, PRODUCTION_SLOTS};
 use tests::process::{Client, Server, ServerOptions};
 use tests::release;
 
@@ -188,6 +188,7 @@ fn check_usage(server: &Client) {
 fn layout(data: &Path) -> ClusterLayout {
     ClusterLayout {
         storage: NODES,
+        slots: PRODUCTION_SLOTS,
         storage_flags: vec![LONG_RETENTION.to_owned()],
         data_dirs: (1..=NODES).map(|node| data.join(node.to_string())).collect(),
         ..ClusterLayout::default()

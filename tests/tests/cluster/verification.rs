@@ -12,12 +12,19 @@ use tests::contract_suite::encode;
 use tests::load::Random;
 use tests::vtctl::vtctl_json;
 
-/// Returns spans of separate traces, each with about 250 bytes that cannot be compressed.
+/// Returns small spans of separate traces.
 fn spans(seed: u64, count: u64, days_ago: u64) -> Vec<Span> {
+    spans_with_noise(seed, count, days_ago, 256)
+}
+
+/// Each span has about `noise_bytes` that cannot be compressed.
+fn spans_with_noise(seed: u64, count: u64, days_ago: u64, noise_bytes: u64) -> Vec<Span> {
     let mut random = Random::new(seed);
     let start = UnixNanos::now().0 - days_ago * NANOS_PER_DAY;
     let span = |number: u64| {
-        let noise: Vec<String> = (0..32).map(|_| random.below(u64::MAX).to_string()).collect();
+        let noise: Vec<String> = (0..noise_bytes / 8)
+            .map(|_| random.below(u64::MAX).to_string())
+            .collect();
         Span {
             trace_id: TraceId((u128::from(seed) << 64 | u128::from(number)).to_be_bytes()),
             span_id: SpanId([1; 8]),
@@ -116,9 +123,13 @@ fn a_repair_waits_for_disk_space_and_the_node_keeps_its_spans_when_it_returns() 
     ];
     layout.storage_flags.extend(flags.map(str::to_owned));
     let mut cluster = layout.start();
+    // The bytes matter here, and fewer spans need less CPU for them.
+    let spans_per_day = tests::short_or_long(500, 4_000);
     for days_ago in 0..6 {
-        send(&cluster, &spans(days_ago + 1, 4_000, days_ago));
+        let spans = spans_with_noise(days_ago + 1, spans_per_day, days_ago, 1_024_000 / spans_per_day);
+        send(&cluster, &spans);
     }
+    let total_spans = 6 * spans_per_day + 30;
     flush(&cluster);
     let can_absorb = |cluster: &Cluster| cluster.status("/cluster/status")["outage"]["can_absorb"].clone();
     cluster.wait("the status has a forecast", || can_absorb(&cluster) == true);
@@ -137,7 +148,7 @@ fn a_repair_waits_for_disk_space_and_the_node_keeps_its_spans_when_it_returns() 
     send(&cluster, &spans(10, 30, 0));
     assert_eq!(
         (total(&cluster, "vt_transfer_bytes_total"), count(&cluster)),
-        (0.0, 24_030)
+        (0.0, total_spans)
     );
 
     disks.iter().for_each(SmallDisk::free_space);
@@ -157,6 +168,6 @@ fn a_repair_waits_for_disk_space_and_the_node_keeps_its_spans_when_it_returns() 
     );
     assert_eq!(
         (verify(&cluster)["added_spans"].as_u64(), count(&cluster)),
-        (Some(0), 24_030)
+        (Some(0), total_spans)
     );
 }

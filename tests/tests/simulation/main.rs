@@ -51,10 +51,10 @@ mod view;
 mod world;
 
 use std::process::Command;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// The smallest number of seeds that covers every part of [`scenario`]. `make test-long` runs more.
-const DEFAULT_SEEDS: u64 = 5;
+/// The fewest seeds that cover every part of [`scenario`], the costliest first. `make test-long` runs more.
+const DEFAULT_SEEDS: [u64; 4] = [5, 1, 3, 2];
 
 /// The environment variable that selects the seed for this process.
 const SEED_VARIABLE: &str = "VT_SIM_SEED";
@@ -109,17 +109,19 @@ fn no_fault_breaks_a_promise() {
     if let Some(seed) = env_number(SEED_VARIABLE) {
         return run_in_process(seed);
     }
-    let next = AtomicU64::new(1);
-    let end = 1 + env_number("VT_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS);
+    let seeds = match env_number("VT_SIM_SEEDS") {
+        Some(count) => Vec::from_iter(1..=count),
+        None => DEFAULT_SEEDS.to_vec(),
+    };
+    let next = AtomicUsize::new(0);
     let threads = std::thread::available_parallelism().map_or(1, |threads| threads.get());
     let failures: Vec<String> = std::thread::scope(|scope| {
         let work = || {
             let mut failures = Vec::new();
             loop {
-                let seed = next.fetch_add(1, Ordering::Relaxed);
-                if seed >= end {
+                let Some(&seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) else {
                     return failures;
-                }
+                };
                 match run_in_child_process(seed) {
                     Ok(outcome) => println!("{outcome}"),
                     Err(reason) => failures.push(reason),

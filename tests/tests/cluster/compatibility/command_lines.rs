@@ -46,7 +46,7 @@ pub(super) fn record_flags(release: &RecordedRelease) {
 }
 
 fn servers_accept_the_released_flags(release: &Path) {
-    let mut missing = PublicInterface::read(&release.join(FLAGS));
+    let mut missing = PublicInterface::read_own_items(release, FLAGS);
     missing.retain(|name, flag| {
         let name = SERVERS.into_iter().find(|server| *server == name).expect("a server");
         !accepts(&binary_path(name), flag)
@@ -69,7 +69,7 @@ fn vtctl_accepts_the_released_commands(release: &Path) {
     let addr = node.local_addr().expect("an address").to_string();
     std::thread::spawn(move || node.incoming().for_each(drop));
     let vtctl = binary_path("vtctl");
-    let mut missing = PublicInterface::read(&release.join(COMMANDS));
+    let mut missing = PublicInterface::read_own_items(release, COMMANDS);
     missing.retain(|command, arguments| {
         let words: Vec<&str> = command.split(' ').skip(1).collect();
         let arguments = arguments.replace("$ADDR", &addr);

@@ -17,7 +17,8 @@ mod routes;
 mod running;
 mod text_output;
 
-use crate::released_data::RecordedRelease;
+use crate::released_data::releases::FOLDERS;
+use crate::released_data::{RecordedRelease, released_dir};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::Path;
@@ -42,6 +43,19 @@ impl PublicInterface {
             }
         }
         assert!(!interface.0.is_empty(), "{} is empty", file.display());
+        interface
+    }
+
+    /// Reads a file of `release`. Except in `make test-long`, omits the items that a later release has too, because its
+    /// test checks them.
+    fn read_own_items(release: &Path, file_name: &str) -> Self {
+        let mut interface = Self::read(&release.join(file_name));
+        if tests::short_or_long(true, false) {
+            for folder in FOLDERS.iter().skip_while(|folder| !release.ends_with(folder)).skip(1) {
+                let later = Self::read(&released_dir().join(folder).join(file_name));
+                interface.retain(|heading, item| !later.contains(heading, item));
+            }
+        }
         interface
     }
 

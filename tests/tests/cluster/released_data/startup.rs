@@ -5,7 +5,7 @@ use super::{NODES, RecordedRelease, unpack};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
-use tests::cluster::ClusterLayout;
+use tests::cluster::{ClusterLayout, PRODUCTION_SLOTS};
 use tests::deployment::{Deployment, Topology};
 use tests::process::ServerOptions;
 use tests::wait::{ensure, eventually};
@@ -123,6 +123,7 @@ fn start(topology: Topology, root: TempDir, options: &StartOptions, mut storage_
             storage_flags.push("--cluster.epochGrace=1s".to_owned());
             let layout = ClusterLayout {
                 storage: NODES,
+                slots: PRODUCTION_SLOTS,
                 storage_flags,
                 insert_flags: options.flags.clone(),
                 select_flags: options.flags.clone(),

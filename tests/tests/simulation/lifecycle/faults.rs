@@ -61,7 +61,8 @@ impl FaultyCluster {
         let mut layout = ClusterLayout::default().with_secret(folder.path());
         layout.storage_flags.extend(STORAGE_FLAGS.map(str::to_owned));
         let config = format!("--config={}", config_file(folder.path()).display());
-        layout.storage_flags.extend([config, format!("--debug.slots={slots}")]);
+        layout.storage_flags.push(config);
+        layout.slots = slots;
         for flags in [&mut layout.storage_flags, &mut layout.select_flags] {
             flags.push("--auth.operatorTokenOptional".to_owned());
         }

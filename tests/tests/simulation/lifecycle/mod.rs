@@ -23,8 +23,8 @@ mod traces;
 
 use crate::seeds::run_seeds;
 
-/// Number of seeds by default. `make test-long` runs more.
-const DEFAULT_SEEDS: u64 = 3;
+/// Each seed has every operation, a backup and a restore. `make test-long` runs more.
+const DEFAULT_SEEDS: u64 = 1;
 
 #[test]
 fn every_trace_is_where_the_oracle_expects_it() {

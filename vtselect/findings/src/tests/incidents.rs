@@ -1,4 +1,4 @@
-//! Detection tests with twelve types of incidents, and as many simulations without an incident.
+//! Detection tests with twelve types of incidents, and simulations without an incident.
 
 use super::with_reader;
 use crate::testing::incidents::{IncidentScenario, SCENARIOS, rounds};
@@ -43,7 +43,8 @@ fn root_cause_ranks_first_in_eleven_of_twelve_incidents() {
 
 #[test]
 fn traffic_without_incidents_raises_no_alarm() {
-    for seed in rounds().flat_map(|round| round + 50..round + 62) {
+    let seeds_per_round = common_testing::long_run::short_or_long(4, 12);
+    for seed in rounds().flat_map(|round| round + 50..round + 50 + seeds_per_round) {
         let spans = SimulatedSystem::new(seed).simulate(&|_, _, _| SpanFault::default());
         let found = with_reader(&spans, |reader| {
             detect_anomalies(reader, last_hour(), DetectionDepth::Full)
