@@ -97,6 +97,9 @@ const UNSAFE_FILES: [&str; 4] = [
 /// Dependencies that only generated code uses.
 const GENERATED_CODE_CRATES: &str = "tonic-prost";
 
+/// This package has dependencies only to enable their features.
+const FEATURES_PACKAGE: &str = "tests-features";
+
 #[test]
 fn dependencies_are_allowed_and_used() {
     let files: Vec<(String, String)> = tracked_files().collect();
@@ -115,7 +118,8 @@ fn dependencies_are_allowed_and_used() {
             let used = as_str(&dependency["name"]);
             let is_allowed = is_allowed_dependency(name, dependency);
             let naming = regex(&format!(r"\b{}(::|;| as )", used.replace('-', "_")));
-            let is_needed = contains_word(GENERATED_CODE_CRATES, used) || naming.is_match(&code);
+            let is_needed =
+                name == FEATURES_PACKAGE || contains_word(GENERATED_CODE_CRATES, used) || naming.is_match(&code);
             violations.extend((!is_allowed).then(|| format!("{name} must not use {used}")));
             violations.extend((!is_needed).then(|| format!("{name} does not need {used}")));
             used_somewhere.insert(used.to_owned());
@@ -131,6 +135,17 @@ fn dependencies_are_allowed_and_used() {
         violations.extend((!used_somewhere.contains(name)).then(|| format!("no package needs {name}")));
     }
     assert_no_violations(violations);
+}
+
+/// Otherwise, `make test CRATE=…` would compile dependencies again.
+#[test]
+fn the_features_package_enables_all_features_of_the_workspace() {
+    let enabled = crates_with_features(&["--package", FEATURES_PACKAGE]);
+    let mut missing = crates_with_features(&["--workspace"]);
+    // Nothing can depend on vtctl, which has no library.
+    missing.retain(|line| !enabled.contains(line) && !line.starts_with("vtctl "));
+    let violation = |line| format!("tests/features/Cargo.toml needs a dependency that leads to {line}");
+    assert_no_violations(missing.iter().map(violation));
 }
 
 #[test]
@@ -414,9 +429,9 @@ fn is_developer_page(path: &str) -> bool {
 
 /// True if a doc comment contains a code block that rustdoc would run.
 fn has_example(code: &str) -> bool {
+    static FENCES: LazyLock<Regex> = LazyLock::new(|| regex(r"(?m)^\s*//[/!]\s*```(.*)$"));
     // Every second fence closes a block.
-    let fences = regex(r"(?m)^\s*//[/!]\s*```(.*)$");
-    let mut openings = fences.captures_iter(code).step_by(2);
+    let mut openings = FENCES.captures_iter(code).step_by(2);
     openings.any(|opening| !contains_word("text ignore", &opening[1]))
 }
 
@@ -525,6 +540,22 @@ fn packages() -> Vec<Value> {
     cargo.args(["metadata", "--format-version=1", "--locked", "--offline", "--no-deps"]);
     let metadata: Value = serde_json::from_str(&output(&mut cargo)).expect("JSON of cargo metadata");
     metadata["packages"].as_array().expect("packages").clone()
+}
+
+/// Returns a line with the name, version and features of each crate that the tests of the selected packages need.
+fn crates_with_features(selection: &[&str]) -> BTreeSet<String> {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args([
+        "tree",
+        "--locked",
+        "--offline",
+        "--color=never",
+        "--prefix=none",
+        "--format={p} {f}",
+    ]);
+    let tree = output(cargo.args(selection));
+    let lines = tree.lines().filter(|line| !line.is_empty());
+    lines.map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
 }
 
 fn output(command: &mut Command) -> String {
