@@ -6,14 +6,17 @@ export CARGO_TARGET_DIR ?= $(VT_CACHE_DIR)/target
 in_env := scripts/with-env.sh
 
 debug := $(CARGO_TARGET_DIR)/debug
-binaries := vtsingle vtstorage vtinsert vtselect vtctl vtgen
+release := $(CARGO_TARGET_DIR)/release
+# With the features of the whole workspace, all commands share the compiled crates. `vtsingle` also contains the other servers.
+build_release := $(in_env) cargo build --release --workspace --bin=vtsingle --bin=vtctl
 
 # Variables of `release`: see docs/internals/releasing.md.
 OUT = dist
 REGISTRY =
 TAG =
 
-# Defined here, so that an unrelated environment variable cannot restrict `test-long` or `fuzz`.
+# Defined here, so that an unrelated environment variable cannot restrict `test`, `test-long` or `fuzz`.
+CRATE =
 PART =
 TARGETS =
 
@@ -37,7 +40,7 @@ demo-cluster: ## start a cluster, kill a storage node under load, and verify tha
 	$(in_env) scripts/dev-build.sh vtstorage vtinsert vtselect vtctl
 	VT_BIN_DIR="$(debug)" $(in_env) scripts/demo-cluster.sh
 
-test: ## run the Rust tests, including the end-to-end and cluster tests; FILTER=name selects some
+test: ## run the Rust tests, including the end-to-end and cluster tests; CRATE=folder and FILTER=name select some
 	@scripts/setup.sh test
 	$(in_env) scripts/test.sh rust
 
@@ -49,7 +52,7 @@ test-ui: ## test the web UI in a browser
 	@scripts/setup.sh ui
 	$(in_env) scripts/test.sh ui
 
-test-integrations: ## test the charts, the packages, real clients and outside servers
+test-integrations: ## test the charts, real clients and outside servers
 	@scripts/setup.sh integrations
 	$(in_env) scripts/test.sh integrations
 
@@ -81,24 +84,27 @@ screenshots: ## regenerate the pictures in the README and the manual
 	VT_BIN_DIR="$(debug)" $(in_env) node tests/ui/support/screenshots.js
 
 build: setup ## build all binaries in release mode
-	$(in_env) cargo build --release --workspace $(binaries:%=--bin=%)
+	$(build_release) --bin=vtgen
+	scripts/link-servers.sh "$(release)"
 
-package: build ## build a .deb and a .tar.gz
+package: ## build a .deb and a .tar.gz
 	@scripts/setup.sh release
-	$(in_env) scripts/package.sh "$(CARGO_TARGET_DIR)/release" "$(CARGO_TARGET_DIR)/packages"
+	$(build_release)
+	scripts/link-servers.sh "$(release)"
+	$(in_env) scripts/package.sh "$(release)" "$(CARGO_TARGET_DIR)/packages"
 
 release: ## build the packages, image, charts and checksums of this commit into dist
 	@scripts/setup.sh release
 	$(in_env) scripts/release/make.sh "$(OUT)" "$(REGISTRY)" "$(TAG)"
 
 print-bin-dir: ## print the output directory of `build`
-	@echo "$(CARGO_TARGET_DIR)/release"
+	@echo "$(release)"
 
 performance: build ## measure and rewrite the tables of docs/reference/performance.md; BENCHMARKS=names selects some
-	$(in_env) scripts/bench.py "$(CARGO_TARGET_DIR)/release" $(BENCHMARKS) --write docs/reference/performance.md
+	$(in_env) scripts/bench.py "$(release)" $(BENCHMARKS) --write docs/reference/performance.md
 
 test-memory: build ## check that each process of the release build stays within 512 MiB
-	$(in_env) scripts/bench.py "$(CARGO_TARGET_DIR)/release" memory soak
+	$(in_env) scripts/bench.py "$(release)" memory soak
 
 bench: setup ## run the microbenchmarks on a release build
 	$(in_env) cargo bench --workspace --bench '*'

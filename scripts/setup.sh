@@ -9,6 +9,7 @@
 #   integrations  Helm, clients and outside servers
 #   build         RocksDB for binaries that run on other machines
 #   release       also the tools for packages and the image
+#   packages      also the tools for testing them
 #   llm           the LLM frameworks that tests/e2e/llm_senders.sh runs
 #   keycloak      the identity provider that tests/e2e/keycloak.sh runs
 #   alertmanager  the server that tests/e2e/alertmanager.sh runs
@@ -167,9 +168,8 @@ command -v cargo >/dev/null || die "no cargo: install Rust (https://rustup.rs)"
 rocksdb_flags=()
 for goal in "$@"; do
   case $goal in
-    # The integration tests build packages and an image.
-    build | release | integrations) rocksdb_flags=(--compile) ;;
-    dev | test | lint | ui | llm | keycloak | alertmanager | collector) ;;
+    build | release | packages) rocksdb_flags=(--compile) ;;
+    dev | test | lint | ui | integrations | llm | keycloak | alertmanager | collector) ;;
     *) die "unknown goal $goal: see the top of this script" ;;
   esac
 done

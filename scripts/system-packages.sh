@@ -57,12 +57,12 @@ for goal in "$@"; do
       fi ;;
     integrations)
       need_python_environment
-      need_release_tools
-      need_commands shellcheck
-      # Only to verify the units of the packages. Without it, that test is skipped.
-      ! can_install || need_commands systemd-analyze:systemd
       need postgresql has_postgres ;;
     release) need_release_tools ;;
+    packages)
+      need_release_tools
+      # Only to verify the units of the packages. Without it, that test is skipped.
+      ! can_install || need_commands systemd-analyze:systemd ;;
     llm)
       need_python_environment
       need_commands node:nodejs npm ;;

@@ -31,6 +31,7 @@ script_parts=(
   'observability  observability.sh alertmanager.sh'
   'sso-and-llm    keycloak.sh llm_senders.sh'
   'collector      collector.sh'
+  'packages       packages.sh release.sh'
 )
 
 # for_each_part ACTION: calls `ACTION NAME SUITE [VARIABLE=VALUE…]` for each part, with its suite and variables for test.sh.
@@ -88,8 +89,9 @@ if [ -n "$requested" ] && ! grep -qxF -e "$requested" <<<"$names"; then
   exit 2
 fi
 
-# Installing everything makes all parts use the RocksDB that releases have, so that nothing is compiled twice.
 scripts/setup.sh test lint ui integrations
+# Packages need the compiled RocksDB. If all parts run, compiling it first keeps the earlier ones from being built twice.
+case $requested in '' | packages) scripts/setup.sh packages ;; esac
 # A part without tests normally fails, because its filterset is outdated. But FILTER leaves most parts empty.
 if [ -z "$requested" ] && [ -n "${FILTER:-}" ]; then
   export NEXTEST_NO_TESTS=warn

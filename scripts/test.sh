@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# test.sh SUITE…: runs the suites, and prints the time of each step. Run it under with-env.sh, as the Makefile does.
+# test.sh SUITE…: runs the suites, and prints the cost of each step. Run it under with-env.sh, as the Makefile does.
 #
-#   lint          formatting, types, lints, licenses and the links in doc comments
+#   lint          formatting, types, lints and licenses
 #   crates        the Rust tests of each crate
 #   rust          also the doctests, and the end-to-end and cluster tests
 #   ui            the browser tests
-#   integrations  charts, packages, real clients and outside servers
+#   integrations  charts, real clients and outside servers
 #
-# TEST_LONG=1 adds longer randomized runs and the slowest tests. FILTER selects Rust tests by parts of their names.
+# TEST_LONG=1 adds longer randomized runs, the slowest tests, the packages and the links in doc comments. CRATE restricts `rust` to one
+# crate, named by its folder or package. FILTER selects Rust tests by parts of their names.
 #
 # test-long.sh divides the suites with these:
 #
@@ -17,6 +18,8 @@
 #   TEST_FILTERSET         with TEST_LONG, a nextest filterset that restricts `rust` and `nextest`
 #   TEST_EXCLUDED_SCRIPTS  the scripts that `integrations` omits
 #
+# With TEST_PASSED_DIR, the costliest steps are omitted if their inputs have passed before: see `step_unless_passed`.
+#
 # End-to-end tests and tests/e2e/*.sh find the binaries in VT_BIN_DIR. A test that cannot run on this machine appends a line to the file
 # TEST_SKIP_LOG: see scripts/skipped-tests.sh.
 set -euo pipefail
@@ -25,13 +28,46 @@ shopt -s nullglob
 
 die() { printf 'test.sh: %s\n' "$*" >&2; exit 1; }
 
-# step NAME COMMAND…: runs the command, and records its time and whether it failed. Later steps run in either case.
+# step NAME COMMAND…: runs the command, and records its duration, its CPU time and whether it failed. Later steps run in either case.
 step() {
-  local name=$1 start=$SECONDS verdict=''
+  local name=$1 verdict='' elapsed user system times=$scratch/times.$BASHPID TIMEFORMAT='%0R %0U %0S'
   shift
   printf '\n== %s\n' "$name"
-  "$@" || { failures=$((failures + 1)) verdict=': FAILED'; }
-  printf '%5d s  %s%s\n' $((SECONDS - start)) "$name" "$verdict" | tee -a "$scratch/times"
+  # In a subshell, so that the times exclude background jobs that end meanwhile.
+  (time "$@" 2>&3 3>&-) 3>&2 2>"$times" || { failures=$((failures + 1)) verdict=': FAILED'; }
+  read -r elapsed user system < <(tail -n 1 "$times")
+  printf '%5d s %5d CPU s  %s%s\n' "$elapsed" $((user + system)) "$name" "$verdict" | tee -a "$scratch/times"
+}
+
+# step_unless_passed NAME INPUTS COMMAND…: like `step`, but omitted if TEST_PASSED_DIR records that it has passed with the same tools and
+# the same files. INPUTS are Git pathspecs, which are read from the index: in-cached-checkout.sh keeps that equal to the files.
+step_unless_passed() {
+  local name=$1 pathspecs key copy earlier=$failures
+  read -ra pathspecs <<<"$2 scripts tests/allowed-skips.txt"
+  shift 2
+  if [ -z "${TEST_PASSED_DIR:-}" ]; then
+    step "$name" "$@"
+    return
+  fi
+  key=$({ echo "$name $* ${TEST_LONG:-}" && describe_tools && git ls-files --stage -- "${pathspecs[@]}"; } | git hash-object --stdin)
+  if [ -e "$TEST_PASSED_DIR/$key" ]; then
+    printf '%19s  %s: omitted, because the same inputs have passed on this machine\n' '' "$name" | tee -a "$scratch/times"
+    return
+  fi
+  # The step sees only its inputs, so it fails if the list is incomplete.
+  copy=$scratch/inputs-$key
+  git ls-files -z -- "${pathspecs[@]}" | git checkout-index -z --stdin --prefix="$copy/"
+  [ ! -d "$copy/tests/ui" ] || cp -P tests/ui/node_modules "$copy/tests/ui/"
+  step "$name" env --chdir="$copy" "$@"
+  # `finish` records it, because a skipped test can still fail the run.
+  [ "$failures" != "$earlier" ] || echo "$key" >>"$scratch/passed"
+}
+
+# Prints the versions of the tools that no file of the repository pins.
+describe_tools() {
+  local tool
+  for tool in rustc python3 node chromium-headless-shell chromium; do "$tool" --version 2>/dev/null || true; done
+  helm4 version 2>/dev/null || true
 }
 
 # Test clusters have the default disk limits, and other files on the disk count toward them.
@@ -52,6 +88,9 @@ finish() {
   if [ "$status" != 0 ]; then
     verdict=FAILED
     warn_if_disk_is_full
+  elif [ -s "$scratch/passed" ]; then
+    mkdir -p "$TEST_PASSED_DIR"
+    (cd "$TEST_PASSED_DIR" && xargs touch <"$scratch/passed")
   fi
   printf '%5d s  total: %s\n' "$SECONDS" "$verdict"
   rm -rf "$scratch"
@@ -79,26 +118,48 @@ build() {
   [ "$failures" = "$earlier" ] || exit 1
 }
 
-# Always builds the whole workspace: a subset would enable other features of dependencies, and everything would be compiled twice. With
-# the list of binaries, `nextest` does not wait for the lock of a concurrent cargo.
+# Selects the packages whose tests are built. Alone, a crate would enable fewer features of its dependencies, and compile them again.
+select_packages() {
+  local folder=${CRATE:-}
+  packages=(--workspace)
+  [ -n "$folder" ] || return 0
+  folder=${folder#./}
+  folder=${folder%/}
+  [[ $folder == */* ]] || folder=${folder/-//}
+  if ! grep -qxF "  \"$folder\"," Cargo.toml; then
+    die "CRATE=$CRATE is not a crate. These are: $(sed -n '/^members/,/^]/s/^  "\(.*\)",$/\1/p' Cargo.toml | xargs)"
+  fi
+  packages=(--package="${folder/\//-}" --package=tests-features)
+}
+
+# With the list of binaries, `nextest` does not wait for the lock of a concurrent cargo.
 compile_tests() {
-  cargo build --workspace --bins --tests --locked &&
-    cargo nextest list --workspace --tests --locked --list-type=binaries-only --message-format=json >"$scratch/binaries.json"
+  case ${packages[0]} in
+    --workspace) cargo build --workspace --bins --tests --locked ;;
+    # Only the tests of this package run the binaries.
+    --package=tests) scripts/dev-build.sh vtsingle vtstorage vtinsert vtselect vtctl vtgen ;;
+  esac &&
+    cargo nextest list "${packages[@]}" --tests --locked --list-type=binaries-only --message-format=json >"$scratch/binaries.json"
 }
 
 nextest() { TMPDIR=$scratch cargo nextest "$@" --binaries-metadata="$scratch/binaries.json" --tool-config-file="vt:$scratch/nextest.toml"; }
 
-# run_tests PROFILE [FLAG…]: runs the tests of a profile in .config/nextest.toml, and lists the slowest.
+# run_tests PROFILE [FLAG…]: runs the tests of a profile in .config/nextest.toml, and lists the costliest.
 run_tests() {
-  local status=0 names report=$CARGO_TARGET_DIR/nextest/$1/junit.xml
+  local status=0 names runner report=$CARGO_TARGET_DIR/nextest/$1/cpu.txt
   read -ra names <<<"${FILTER:-}"
   printf 'store.dir = "%s/nextest"\n' "$CARGO_TARGET_DIR" >"$scratch/nextest.toml"
   nextest list --profile "$@" --run-ignored=only --message-format=oneline "${names[@]}" |
     awk '{ print $2 "\thas #[ignore]" }' >>"$TEST_SKIP_LOG" || return
+  runner=CARGO_TARGET_$(rustc --print host-tuple | tr 'a-z-' 'A-Z_')_RUNNER
+  local -x "$runner=scripts/record-cpu.sh" TEST_CPU_LOG=$scratch/cpu
+  : >"$TEST_CPU_LOG"
   # More threads than cores, because many tests wait for timers.
   nextest run --profile "$@" --test-threads=$((2 * $(nproc) + 2)) "${names[@]}" || status=$?
-  printf '\nThe slowest tests, in seconds. %s has the time of each test.\n' "$report"
-  sed -n 's/.*<testcase name="\([^"]*\)".* time="\([0-9]*\).*/\2\t\1/p' "$report" | sort -rn | sed -n 1,5p
+  mkdir -p "${report%/*}"
+  awk 'NF == 4 { printf "%6.1f  %s %s\n", $1 + $2, $3, $4 }' "$TEST_CPU_LOG" | sort -rn >"$report"
+  printf '\nThe costliest tests, in CPU seconds. %s has all, and junit.xml beside it their durations.\n' "$report"
+  head -n 5 "$report"
   return "$status"
 }
 
@@ -117,9 +178,12 @@ suite_lint() {
   step 'Python formatting' ruff format --no-cache --quiet --check .
   step 'Python types' mypy --cache-dir=/dev/null
   step 'shell lints' shellcheck -x .ci/run scripts/*.sh scripts/release/*.sh deploy/slo/*.sh tests/e2e/*.sh tests/e2e/support/*.sh
+  step 'chart script lints' shellcheck --shell=bash deploy/helm/*/files/*.sh
+  step 'Dockerfile lints' hadolint deploy/docker/Dockerfile
   step 'dependency licenses' cargo deny --locked --log-level error check licenses bans sources
   step 'Rust lints' cargo clippy --workspace --all-targets --locked --keep-going -- -D warnings
-  step 'Rust doc links' doc_links
+  # This analyzes every crate again.
+  [ -z "${TEST_LONG:-}" ] || step 'Rust doc links' doc_links
 }
 
 suite_crates() {
@@ -138,7 +202,7 @@ rust_tests() {
 
 suite_rust() {
   build compile_tests
-  [ -n "${FILTER:-}" ] || step 'doctests' cargo test --workspace --doc --locked
+  [ -n "${FILTER:-}${CRATE:-}" ] || step 'doctests' cargo test --workspace --doc --locked
   rust_tests
 }
 
@@ -148,8 +212,10 @@ suite_nextest() {
 }
 
 suite_ui() {
+  local inputs='Cargo.* .cargo common vtinsert vtstorage vtselect vtsingle tests/ui'
+  inputs+=' README.md docs/images docs/start/tutorial.md docs/query/traceql.md'
   build scripts/dev-build.sh vtsingle
-  VT_UI_CORPUS=${VT_UI_CORPUS:-75000} step 'browser tests' node tests/ui/support/run.js
+  VT_UI_CORPUS=${VT_UI_CORPUS:-75000} step_unless_passed 'browser tests' "$inputs" node tests/ui/support/run.js
 }
 
 # run_script PATH: runs a script of tests/e2e as a step, unless it is excluded.
@@ -171,18 +237,25 @@ suite_month() {
   VT_BIN_DIR=$CARGO_TARGET_DIR/release run_script tests/e2e/month.sh
 }
 
+test_charts() {
+  local inputs='deploy docs pyproject.toml tests/requirements.txt tests/e2e'
+  local -x TMPDIR=$scratch
+  step 'charts with real processes' bash tests/e2e/charts.sh -m binaries
+  VT_BIN_DIR=/nonexistent step_unless_passed 'charts' "$inputs" bash tests/e2e/charts.sh -m 'not binaries'
+}
+
 suite_integrations() {
-  local script charts=tests/e2e/charts.sh charts_job
+  local script charts_job
   build compile_tests
   FILTER='' step 'Rust tests with outside servers' run_tests integrations
-  # Each script uses about one core, and this one takes longest. Its output is held back, so that it does not mix with the others'.
+  # Each script uses about one core, and the charts take longest. Their output is held back, so that it does not mix with the others'.
   (
-    run_script "$charts"
+    test_charts
     [ "$failures" = 0 ]
   ) >"$scratch/charts.log" 2>&1 &
   charts_job=$!
   for script in tests/e2e/*.sh; do
-    [ "$script" = "$charts" ] || run_script "$script"
+    [ "$script" = tests/e2e/charts.sh ] || run_script "$script"
   done
   wait "$charts_job" || failures=$((failures + 1))
   cat "$scratch/charts.log"
@@ -193,6 +266,7 @@ for suite in "${@:-}"; do
 done
 export VT_BIN_DIR=$CARGO_TARGET_DIR/debug
 failures=0
+select_packages
 make_scratch
 trap finish EXIT
 for suite in "$@"; do "suite_$suite"; done

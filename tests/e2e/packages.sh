@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
 # Installs the packages into an empty root, sends and queries spans with the shipped configuration, and then upgrades and removes them.
-# Needs VT_BIN_DIR. Tests whose tools are missing are reported as skipped.
+# Compressing the binaries takes minutes, so this runs only with TEST_LONG. Needs VT_BIN_DIR.
+# Tests whose tools are missing are reported as skipped.
 set -euo pipefail
+[ -n "${TEST_LONG:-}" ] || exit 0
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 : "${VT_BIN_DIR:?set it to the directory of the built binaries}"
 . tests/e2e/support/skip.sh
@@ -11,10 +13,15 @@ built=$VT_BIN_DIR
 need_curl
 # Symbols are much of a debug binary, and would only slow down compression.
 mkdir "$dir/programs"
-for name in vtsingle vtstorage vtinsert vtselect vtctl; do strip -o "$dir/programs/$name" "$built/$name"; done
+for name in vtsingle vtctl; do strip -o "$dir/programs/$name" "$built/$name"; done
 PACKAGE_GZIP=1 scripts/package.sh "$dir/programs" "$dir/packages" >/dev/null
 
 expect() { "$@" || fail "check failed: $*"; }
+
+expect_one_server_binary() {
+  local name
+  for name in vtstorage vtinsert vtselect; do expect test "$root/usr/bin/$name" -ef "$root/usr/bin/vtsingle"; done
+}
 
 # round_trip INSERT SELECT: sends the sample traces, and checks that one of their services is found.
 round_trip() {
@@ -53,6 +60,9 @@ root=$dir/archive
 mkdir "$root"
 tar -C "$root" -xzf "$dir"/packages/*.tar.gz
 
+expect_one_server_binary
+expect tar -C "$dir" -xzf "$dir"/packages/*.tar.gz ./usr/bin/vtsingle
+
 doc=$root/usr/share/doc/vt
 while IFS=: read -r page link; do
   expect test -e "${page%/*}/$link"
@@ -70,6 +80,7 @@ else
   new_root debian
   package --install "$dir"/packages/*.deb
   expect diff -r "$dir/archive/usr" "$root/usr"
+  expect_one_server_binary
   user=$(sed -n 's/^vt:[^:]*:\([0-9]*:[0-9]*\):.*/\1/p' "$root/etc/passwd")
   expect test "$(stat -c %u:%g:%a "$root/var/lib/vt")" = "$user:750"
   expect test "$(stat -c %u:%g:%a "$root/etc/vt")" = "0:${user#*:}:750"

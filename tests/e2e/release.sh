@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
 # Tests the output of `make release`: the image, the charts, the SBOM and checksums, and reproducibility. packages.sh tests the .deb and the
-# archive. Needs VT_BIN_DIR; arguments go to pytest. Tests whose tools are missing are reported as skipped.
+# archive. Compressing the binaries takes minutes, so this runs only with TEST_LONG. Needs VT_BIN_DIR; arguments go to pytest.
+# Tests whose tools are missing are reported as skipped.
 set -euo pipefail
+[ -n "${TEST_LONG:-}" ] || exit 0
 cd "$(dirname "${BASH_SOURCE[0]}")"
 : "${VT_BIN_DIR:?set it to the directory of the built binaries}"
 # shellcheck source=tests/e2e/support/skip.sh

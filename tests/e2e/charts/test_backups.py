@@ -54,6 +54,7 @@ def test_only_storage_components_get_the_location(chart: str, component: str) ->
         ("vt-single", "traces-vt-single-server.tracing.svc.cluster.local:10428"),
     ],
 )
+@pytest.mark.binaries
 def test_the_cron_job_uses_the_schedule_tls_and_the_admin_user(chart: str, addr: str) -> None:
     objects = scheduled(chart)
     cron_job = find(objects, "CronJob", "backup")
@@ -102,6 +103,7 @@ def test_only_an_empty_schedule_disables_the_cron_job(schedule: str, count: int)
     "chart, component, binary, node",
     [("vt-cluster", "vtstorage", "vtstorage", "$(POD_NAME)"), ("vt-single", "server", "vtsingle", None)],
 )
+@pytest.mark.binaries
 def test_a_restore_test_does_not_write_to_the_location(chart: str, component: str, binary: str, node: str | None) -> None:
     objects = template(chart, None, f"--set={LOCATION},{SCHEDULE}", "--set=backup.url=,backup.restoreFrom=s3://ours/vt/monday")
     assert "CronJob" not in [o["kind"] for o in objects]

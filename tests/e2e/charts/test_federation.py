@@ -101,6 +101,7 @@ def post(url, value):
     return json.loads(body)
 
 
+@pytest.mark.binaries
 def test_the_rendered_archive_stores_a_trace_and_requires_credentials(tmp_path):
     objects = template("vt-single", None, "--set=archive.enabled=true,archive.secretName=vt-archive")
     trace_id = "a" * 32

@@ -1,5 +1,7 @@
 """The charts render valid Kubernetes objects for all tested values, and match the golden files."""
 
+import functools
+import json
 import os
 import pathlib
 import re
@@ -66,6 +68,12 @@ def test_helm_4_renders_the_same_objects(chart, values):
     assert [o for o in yaml.load_all(done.stdout, Loader) if o] == template(chart, values, version)
 
 
+@functools.cache
+def validate_once(object_json):
+    """Validation is slow, and most cases share most objects."""
+    kubernetes_validate.validate(json.loads(object_json), "1.31", strict=True)
+
+
 @pytest.mark.parametrize("chart, values", CASES)
 def test_objects_are_valid(chart, values):
     objects = template(chart, values)
@@ -74,7 +82,7 @@ def test_objects_are_valid(chart, values):
     assert {"Service", "StatefulSet"} <= {kind for kind, _ in names}
     for o in objects:
         if o["kind"] not in CUSTOM_RESOURCES:
-            kubernetes_validate.validate(o, "1.31", strict=True)
+            validate_once(json.dumps(o, sort_keys=True))
 
 
 @pytest.mark.parametrize(
@@ -146,6 +154,7 @@ def command_lines(objects):
 
 
 @pytest.mark.parametrize("chart, values", CASES)
+@pytest.mark.binaries
 def test_binaries_support_all_rendered_flags(chart, values):
     for program, flags in command_lines(template(chart, values)):
         help_text = subprocess.run([BINARIES / program, "--help"], capture_output=True, text=True, check=True).stdout
@@ -189,6 +198,7 @@ def test_the_drain_job_needs_no_other_object_of_the_release():
     assert all(volume["secret"]["optional"] for volume in pod["volumes"])
 
 
+@pytest.mark.binaries
 def test_hooks_use_tls_and_credentials():
     """The Job and the preStop hook use valid vtctl flags with mounted files. The Job does not get the cluster secret."""
     help_text = subprocess.run([BINARIES / "vtctl", "--help"], capture_output=True, text=True, check=True).stdout

@@ -11,6 +11,8 @@ import pytest
 from pods import SECRET, SERVICE, STORAGE_HOST, TIMEOUT_SECONDS, Pod, container, get
 from rendered import BINARIES, find, template
 
+pytestmark = pytest.mark.binaries
+
 
 def otlp(first, spans):
     now = time.time_ns()

@@ -16,6 +16,8 @@ import pytest
 from kubernetes_api import Api
 from rendered import BINARIES, find, template
 
+pytestmark = pytest.mark.binaries
+
 PODS = "traces-vt-cluster-vtstorage"
 SECRET = "traces-vt-cluster-cluster"
 SERVICE = f"{PODS}.tracing.svc.cluster.local"

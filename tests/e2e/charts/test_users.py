@@ -240,6 +240,7 @@ def log_in(provider, begins, ends):
     return cookies
 
 
+@pytest.mark.binaries
 def test_a_login_can_finish_on_another_select_node(tmp_path, provider, start):
     values = documented()
     values["auth"]["providers"][0]["issuer"] = provider.issuer
@@ -254,6 +255,7 @@ def test_a_login_can_finish_on_another_select_node(tmp_path, provider, start):
         assert (about["user"], about["tenants"]) == ("keycloak:ann", [{"id": "1:0", "name": "shop"}])
 
 
+@pytest.mark.binaries
 def test_a_single_node_accepts_the_same_values(tmp_path, provider, start):
     values = {key: value for key, value in documented().items() if key != "vtselect"}
     values["auth"]["providers"][0]["issuer"] = provider.issuer
