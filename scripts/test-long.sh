@@ -90,8 +90,12 @@ if [ -n "$requested" ] && ! grep -qxF -e "$requested" <<<"$names"; then
 fi
 
 scripts/setup.sh test lint ui integrations
-# Packages need the compiled RocksDB. If all parts run, compiling it first keeps the earlier ones from being built twice.
-case $requested in '' | packages) scripts/setup.sh packages ;; esac
+# Packages need the compiled RocksDB, and the tests of crashes and stored data should also see the one that ships. If all parts run,
+# compiling it first keeps the earlier ones from being built twice.
+case $requested in
+  '' | packages) scripts/setup.sh packages ;;
+  crates | cluster) scripts/setup.sh build ;;
+esac
 # A part without tests normally fails, because its filterset is outdated. But FILTER leaves most parts empty.
 if [ -z "$requested" ] && [ -n "${FILTER:-}" ]; then
   export NEXTEST_NO_TESTS=warn

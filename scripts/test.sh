@@ -54,19 +54,19 @@ step_unless_passed() {
     printf '%19s  %s: omitted, because the same inputs have passed on this machine\n' '' "$name" | tee -a "$scratch/times"
     return
   fi
-  # The step sees only its inputs, so it fails if the list is incomplete.
+  # The step sees only its inputs, so it fails if it reads another file. This does not check the list of the binaries' sources.
   copy=$scratch/inputs-$key
   git ls-files -z -- "${pathspecs[@]}" | git checkout-index -z --stdin --prefix="$copy/"
   [ ! -d "$copy/tests/ui" ] || cp -P tests/ui/node_modules "$copy/tests/ui/"
   step "$name" env --chdir="$copy" "$@"
-  # `finish` records it, because a skipped test can still fail the run.
+  # `finish` records it, unless tests were skipped for lack of a tool.
   [ "$failures" != "$earlier" ] || echo "$key" >>"$scratch/passed"
 }
 
 # Prints the versions of the tools that no file of the repository pins.
 describe_tools() {
   local tool
-  for tool in rustc python3 node chromium-headless-shell chromium; do "$tool" --version 2>/dev/null || true; done
+  for tool in rustc python3 node "${CHROMIUM:-chromium-headless-shell}" chromium; do "$tool" --version 2>/dev/null || true; done
   helm4 version 2>/dev/null || true
 }
 
@@ -88,7 +88,7 @@ finish() {
   if [ "$status" != 0 ]; then
     verdict=FAILED
     warn_if_disk_is_full
-  elif [ -s "$scratch/passed" ]; then
+  elif [ -s "$scratch/passed" ] && CI=true scripts/skipped-tests.sh "$TEST_SKIP_LOG" >/dev/null; then
     mkdir -p "$TEST_PASSED_DIR"
     (cd "$TEST_PASSED_DIR" && xargs touch <"$scratch/passed")
   fi
@@ -212,15 +212,17 @@ suite_nextest() {
 }
 
 suite_ui() {
-  local inputs='Cargo.* .cargo common vtinsert vtstorage vtselect vtsingle tests/ui'
-  inputs+=' README.md docs/images docs/start/tutorial.md docs/query/traceql.md'
+  local inputs='Cargo.* .cargo common vtinsert vtstorage vtselect vtsingle */Cargo.toml'
+  inputs+=' tests/ui README.md docs/images docs/start/tutorial.md docs/query/traceql.md'
   build scripts/dev-build.sh vtsingle
   VT_UI_CORPUS=${VT_UI_CORPUS:-75000} step_unless_passed 'browser tests' "$inputs" node tests/ui/support/run.js
 }
 
+is_excluded() { [[ " ${TEST_EXCLUDED_SCRIPTS:-} " == *" ${1##*/} "* ]]; }
+
 # run_script PATH: runs a script of tests/e2e as a step, unless it is excluded.
 run_script() {
-  [[ " ${TEST_EXCLUDED_SCRIPTS:-} " == *" ${1##*/} "* ]] || TMPDIR=$scratch step "$1" bash "$1"
+  is_excluded "$1" || TMPDIR=$scratch step "$1" bash "$1"
 }
 
 suite_scripts() {
@@ -250,7 +252,7 @@ suite_integrations() {
   FILTER='' step 'Rust tests with outside servers' run_tests integrations
   # Each script uses about one core, and the charts take longest. Their output is held back, so that it does not mix with the others'.
   (
-    test_charts
+    is_excluded tests/e2e/charts.sh || test_charts
     [ "$failures" = 0 ]
   ) >"$scratch/charts.log" 2>&1 &
   charts_job=$!

@@ -44,7 +44,7 @@ jobs:
       matrix:
         command: ${{ fromJSON(needs.plan.outputs.commands) }}
     runs-on: ubuntu-24.04
-    # Without a cache, a job first compiles RocksDB and all dependencies.
+    # Without a cache, a job first compiles all dependencies. Some long parts also compile RocksDB.
     timeout-minutes: 180
     # The steps run as root, so scripts/setup.sh installs the system packages, including Java and Maven for the long tests.
     container:

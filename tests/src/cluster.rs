@@ -53,7 +53,7 @@ pub struct ClusterLayout {
     pub select: usize,
     pub replication_factor: u8,
     /// Unoptimized binaries spend much of their time per slot, so only `make test-long` defaults to
-    /// [`PRODUCTION_SLOTS`]. Binaries from `binary_dir` always use those, because not every release has the flag.
+    /// [`PRODUCTION_SLOTS`]. It is ignored with `binary_dir`, because not every release has the flag.
     pub slots: u16,
     /// Extra flags for the storage nodes.
     pub storage_flags: Vec<String>,

@@ -29,10 +29,14 @@ impl Server {
         paths.find_map(|path| Self::from_path(path)).unwrap_or(Self::Single)
     }
 
-    /// The file name may have a prefix or a suffix, because operators keep copies such as `vtstorage-0.7.0`.
+    /// The file name may have a prefix or a suffix, because operators keep copies such as `vtstorage-0.7.0`. If it
+    /// names several servers, the first one counts.
     fn from_path(path: &Path) -> Option<Self> {
         let file_name = path.file_name()?.to_string_lossy();
-        let found = NAMES.iter().find(|(name, _)| file_name.contains(name));
-        found.map(|(_, server)| *server)
+        let matches = NAMES
+            .iter()
+            .filter_map(|(name, server)| Some((file_name.find(name)?, *server)));
+        let (_, server) = matches.min_by_key(|(position, _)| *position)?;
+        Some(server)
     }
 }

@@ -50,11 +50,13 @@ fn a_server_keeps_its_role_if_it_is_renamed_linked_or_retitled() {
     let path = |name: &str| folder.path().join(name);
     symlink(path("vtselect"), path("queries")).unwrap();
     symlink(path("vtsingle"), path("vtinsert")).unwrap();
+    symlink(path("vtselect"), path("vtselect-for-vtstorage")).unwrap();
     std::fs::create_dir(path("vtstorage")).unwrap();
     symlink(path("traces"), path("vtstorage/server")).unwrap();
     for (name, expected) in [
         ("vtstorage-0.7.0", "vtstorage"),
         ("old-vtinsert", "vtinsert"),
+        ("vtselect-for-vtstorage", "vtselect"),
         ("traces", "vtsingle"),
         ("queries", "vtselect"),
         ("vtinsert", "vtinsert"),
