@@ -29,6 +29,7 @@ shopt -s nullglob
 die() { printf 'test.sh: %s\n' "$*" >&2; exit 1; }
 
 # step NAME COMMAND…: runs the command, and records its duration, its CPU time and whether it failed. Later steps run in either case.
+# The CPU time lacks processes that nobody waits for, such as most of a browser's.
 step() {
   local name=$1 verdict='' elapsed user system times=$scratch/times.$BASHPID TIMEFORMAT='%0R %0U %0S'
   shift
