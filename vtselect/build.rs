@@ -72,8 +72,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     // Re-embed the web UI when a file is added or removed. The compiler only tracks files that it already includes.
     println!("cargo:rerun-if-changed=ui");
     let descriptors = protox::compile(["proto/tempo.proto"], ["proto"])?;
-    let mut messages = tonic_prost_build::configure()
-        .btree_map(".")
+    let mut messages = generator()
         .type_attribute(".", "#[derive(serde::Serialize)]")
         .message_attribute(".", "#[serde(rename_all = \"camelCase\")]")
         .message_attribute(".tempopb.AnyValue", "#[serde(transparent)]")
@@ -92,8 +91,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let jaeger = ["expression", "storage", "api_v2", "api_v3"].map(|name| format!("proto/jaeger_{name}.proto"));
     let descriptors = protox::compile(jaeger, ["proto"])?;
     let expression = ".jaeger.expression.v1.Expression";
-    let mut messages = tonic_prost_build::configure()
-        .btree_map(".")
+    let mut messages = generator()
         .type_attribute(".jaeger.expression", "#[derive(serde::Deserialize)]")
         .message_attribute(expression, "#[serde(transparent)]")
         .enum_attribute(format!("{expression}.term"), "#[serde(rename_all = \"lowercase\")]");
@@ -103,4 +101,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     messages.compile_fds(descriptors)?;
     Ok(())
+}
+
+fn generator() -> tonic_prost_build::Builder {
+    tonic_prost_build::configure()
+        .btree_map(".")
+        .trait_attribute(".", "#[common_macros::boxed_async]")
 }

@@ -27,7 +27,7 @@ def crates(root: pathlib.Path, targets: list[str]) -> list[Json]:
         return subprocess.run(["cargo", *arguments, "--locked"], cwd=root, stdout=subprocess.PIPE, text=True, check=True).stdout
 
     # `cargo metadata` alone also lists what only tests and build scripts need.
-    excluded = [f"--exclude={name}" for name in ("tests", "common-memory-store", "common-testing")]
+    excluded = [f"--exclude={name}" for name in ("tests", "common-macros", "common-memory-store", "common-testing")]
     options = ["--workspace", *excluded, "--edges=normal,no-proc-macro", "--prefix=none", "--color=never"]
     tree = cargo("tree", *options, *(f"--target={target}" for target in targets))
     linked = set(re.findall(r"^(\S+) v(\S+)", tree, re.MULTILINE))

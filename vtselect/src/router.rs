@@ -302,9 +302,9 @@ mod limit_caveat_tests;
 mod tests {
     use super::*;
     use crate::api_error::{PlainTextFormat, QueryApiError};
-    use async_trait::async_trait;
     use axum::body::{Body, to_bytes};
     use axum::http::{Method, Request, Response};
+    use common_macros::boxed_async;
     use common_memory_store::MemoryStore;
     use common_model::ids::TraceId;
     use common_model::span::Span;
@@ -413,7 +413,7 @@ mod tests {
 
     struct FailingSource(QueryError);
 
-    #[async_trait]
+    #[boxed_async]
     impl SpanSource for FailingSource {
         async fn query(&self, _: QueryPlan, _: QueryContext) -> Result<QueryResultStream, QueryError> {
             Err(self.0.clone())
@@ -480,7 +480,7 @@ mod tests {
     /// A source that never returns results. It reports the context of each plan.
     struct NeverRespondingSource(tokio::sync::mpsc::Sender<QueryContext>);
 
-    #[async_trait]
+    #[boxed_async]
     impl SpanSource for NeverRespondingSource {
         async fn query(&self, _: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
             self.0.send(context).await.unwrap();
@@ -574,7 +574,7 @@ mod tests {
     /// A source that returns one trace as a partial result, or fails if partial results are not allowed.
     struct DegradedSource;
 
-    #[async_trait]
+    #[boxed_async]
     impl SpanSource for DegradedSource {
         async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
             if !context.is_partial_allowed() {

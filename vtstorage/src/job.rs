@@ -18,9 +18,6 @@ const MIN_PAUSE: Duration = Duration::from_millis(50);
 type ClusterStateWatch = watch::Receiver<Option<Arc<ClusterState>>>;
 
 /// Work that is repeated for as long as the node runs.
-///
-/// This does not use `async_trait`, whose lifetime bounds keep the compiler from caching its proofs that the jobs'
-/// large futures are `Send`. Each job would add one or two seconds to every build of this crate.
 pub(crate) trait BackgroundJob: Send {
     /// Identifies the job in metrics and logs.
     const NAME: &'static str;

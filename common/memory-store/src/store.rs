@@ -1,7 +1,7 @@
 //! The in-memory store. It holds each tenant's deduplicated spans in arrival order.
 
 use super::evaluate::{evaluate_plan, spans_within_horizon};
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
 use common_model::otlp::decode;
 use common_model::span::Span;
@@ -45,7 +45,7 @@ impl MemoryStore {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSink for MemoryStore {
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError> {
         let spans = decode::spans(&batch.otlp).map_err(|e| WriteError::Invalid(e.to_string()))?;
@@ -61,7 +61,7 @@ impl SpanSink for MemoryStore {
 /// The default of `--storage.maxTraceDuration`.
 const MAX_TRACE_DURATION: Duration = Duration::from_secs(86_400);
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for MemoryStore {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         context.check()?;

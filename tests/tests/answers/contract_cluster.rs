@@ -2,12 +2,12 @@
 //! node's source. It runs once with all nodes healthy, and once with a node that fails all queries.
 
 use crate::open_engine;
-use async_trait::async_trait;
 use common_base::config::Period;
 use common_cluster::{
     ClusterId, ClusterSettings, ClusterState, ClusterView, Incarnation, NewMember, NodeId, NodeQuery,
     NodeResponseStream, Placement, ReplicaWrite, StorageNode, compute_placement,
 };
+use common_macros::boxed_async;
 use common_plan::contract::{QueryContext, QueryError, WriteError};
 use futures::future::try_join_all;
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ struct InProcessNode {
     serves_queries: bool,
 }
 
-#[async_trait]
+#[boxed_async]
 impl StorageNode for InProcessNode {
     async fn write(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         self.engine

@@ -1,11 +1,11 @@
 //! Runs the contract suite over the network: a memory store behind a storage node's server, accessed through the
 //! storage node client.
 
-use async_trait::async_trait;
 use common_cluster::{
     ClusterState, Extent, HintCount, Incarnation, NodeId, NodeQuery, NodeResponsePart, NodeResponseStream, PeerNode,
     PullItemStream, ReplicaWrite, RequestPart, SlotSet, SpanPullRequest, StorageNode,
 };
+use common_macros::boxed_async;
 use common_memory_store::MemoryStore;
 use common_model::ids::Epoch;
 use common_plan::contract::{
@@ -28,7 +28,7 @@ use vtstorage::server::{ServerConfig, StorageService, StorageServiceHost, routes
 /// A storage node that keeps spans in memory.
 struct MemoryNode(MemoryStore);
 
-#[async_trait]
+#[boxed_async]
 impl StorageNode for MemoryNode {
     async fn write(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         let batch = BatchWrite {
@@ -57,7 +57,7 @@ impl StorageNode for MemoryNode {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl PeerNode for MemoryNode {
     async fn pull(&self, _: SpanPullRequest) -> Result<PullItemStream, WriteError> {
         Err(WriteError::Unavailable("nothing is moved here".to_owned()))
@@ -100,7 +100,7 @@ impl StorageServiceHost for MemoryNode {
 /// Adapts a storage node client to the sink and source contracts.
 struct RemoteTestStore(StorageNodeClient);
 
-#[async_trait]
+#[boxed_async]
 impl SpanSink for RemoteTestStore {
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError> {
         let length = u32::try_from(batch.otlp.len()).expect("a short message");
@@ -121,7 +121,7 @@ impl SpanSink for RemoteTestStore {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for RemoteTestStore {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         let query = NodeQuery {

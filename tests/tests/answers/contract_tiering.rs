@@ -2,8 +2,8 @@
 //! implementation.
 
 use crate::open_engine;
-use async_trait::async_trait;
 use common_cluster::{Extent, Slot};
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_plan::contract::{
     BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink, SpanSource, WriteError,
@@ -58,7 +58,7 @@ impl TieredTestStore {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSink for TieredTestStore {
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError> {
         let _write_guard = self.write_gate.read().await;
@@ -67,7 +67,7 @@ impl SpanSink for TieredTestStore {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for TieredTestStore {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         let runs = self.runs.lock().clone();

@@ -3,11 +3,11 @@
 //! must give the same result on both.
 
 use crate::open_engine;
-use async_trait::async_trait;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use common_base::config::Period;
+use common_macros::boxed_async;
 use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
 use common_model::span::Span;
 use common_model::time::{TimeRange, UnixNanos};
@@ -97,7 +97,7 @@ struct RecordingSource {
     shapes: Mutex<BTreeSet<&'static str>>,
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for RecordingSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         // No wildcard: a new shape needs a line here, one in `SHAPES`, and a query.

@@ -3,11 +3,11 @@
 //! memory. The server sends keepalives, as in production. A caller that receives nothing for a while times out, without
 //! knowing the outcome of its call.
 
-use async_trait::async_trait;
 use common_cluster::{
     ClusterCommand, HintCount, NewMember, NodeId, NodeOperation, NodeQuery, NodeResponsePart, NodeResponseStream,
     PeerNode, PullItemStream, ReplicaWrite, SpanPullRequest, StorageNode,
 };
+use common_macros::boxed_async;
 use common_plan::contract::{QueryContext, QueryError, WriteError};
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
@@ -203,7 +203,7 @@ pub struct SimNodeClient {
 
 macro_rules! peer_calls {
     ($($name:ident($($arg:ident: $type:ty),*) -> $answer:ty;)*) => {
-        #[async_trait]
+        #[boxed_async]
         impl Peer for SimNodeClient {
             $(async fn $name(&self $(, $arg: $type)*) -> Result<$answer, PeerError> {
                 self.network.count(&self.addr, stringify!($name));
@@ -231,7 +231,7 @@ peer_calls! {
 
 macro_rules! node_calls {
     ($contract:ident $({ $($own:tt)* })?: $($name:ident($($arg:ident: $type:ty),*) -> $answer:ty, $error:ident;)*) => {
-        #[async_trait]
+        #[boxed_async]
         impl $contract for SimNodeClient {
             $($($own)*)?
             $(async fn $name(&self $(, $arg: $type)*) -> Result<$answer, $error> {

@@ -4,9 +4,9 @@ use super::rng::SimRng;
 use super::rpc::{PORT, RpcHandler, SimNetwork};
 use super::scenario::{INITIAL_NODES, Scenario};
 use super::store::{DiskImage, SimStore};
-use async_trait::async_trait;
 use common_base::config::{ByteSize, Period};
 use common_cluster::{ClusterSettings, ExplicitFlags, Incarnation, NodeId, PeerNode, RebalanceLimits};
+use common_macros::boxed_async;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -76,7 +76,7 @@ const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 struct IdentityResolver;
 
-#[async_trait]
+#[boxed_async]
 impl PeerResolver for IdentityResolver {
     async fn resolve(&self, peer: &str) -> Vec<String> {
         vec![peer.to_owned()]

@@ -6,12 +6,12 @@ mod repair;
 use super::clients::{self, TENANT};
 use super::rng::SimRng;
 use super::space::{SPAN_BYTES, SimSpace};
-use async_trait::async_trait;
 use bytes::Bytes;
 use common_cluster::{
     ClusterState, DiskCapacity, Extent, HintCount, NodeId, NodeResponsePart, NodeResponseStream, Placement, PullItem,
     PullItemStream, PullScope, ReplicaWrite, RequestPart, Slot, SlotDigest, SlotSet, TransferStep,
 };
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, SpanId, TraceId};
 use common_model::otlp::decode;
@@ -407,7 +407,7 @@ fn transfer_message(epoch: Epoch, stored: &[&StoredSpan]) -> ReplicaWrite {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl ReplicaStore for SimStore {
     fn is_short_of_space(&self) -> bool {
         self.with_space(SimSpace::is_short)
@@ -567,7 +567,7 @@ impl Drop for HintWriteGuard<'_> {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl HintQueue for SimStore {
     async fn put(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
         self.admit()?;

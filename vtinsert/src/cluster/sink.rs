@@ -10,8 +10,8 @@ use super::split::{RequestPiece, split_with_size_limit};
 use super::stale_markers::{StaleMarkerTracker, no_state_error};
 use super::unfinished_requests::{UnfinishedRequests, WriteAttemptGuard};
 use arc_swap::ArcSwapOption;
-use async_trait::async_trait;
 use common_cluster::{ClusterId, ClusterState, ClusterView, FeatureLevel, SlotSet};
+use common_macros::boxed_async;
 use common_model::ids::Epoch;
 use common_plan::contract::{BatchWrite, SpanSink, WriteError};
 use std::sync::Arc;
@@ -275,7 +275,7 @@ impl ReplicatedSink {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSink for ReplicatedSink {
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError> {
         let mut attempt = self.unfinished.begin_attempt(batch.request_id);

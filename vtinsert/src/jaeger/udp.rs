@@ -170,7 +170,7 @@ mod tests {
     /// A sink that counts started writes and never completes them.
     struct BlockingSink(watch::Sender<usize>);
 
-    #[async_trait::async_trait]
+    #[common_macros::boxed_async]
     impl SpanSink for BlockingSink {
         async fn write(&self, _: BatchWrite) -> Result<(), WriteError> {
             self.0.send_modify(|started| *started += 1);

@@ -3,7 +3,7 @@
 use super::import::ImportClient;
 use super::lookup::LiveWithArchive;
 use crate::federation::RemoteClient;
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::QueryPlan;
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -58,7 +58,7 @@ impl Archive {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for Archive {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         // Never a lookup, so that two deployments that name each other as their archive cannot form a loop.

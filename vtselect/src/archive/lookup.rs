@@ -4,7 +4,7 @@
 //! of the archive are used only if the live storage has none.
 
 use super::deployment::{Archive, READ_FAILURE};
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource as _};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape};
 use futures::future::{Either, ready, select};
@@ -21,7 +21,7 @@ pub(super) struct LiveWithArchive {
     pub(super) archive: Arc<Archive>,
 }
 
-#[async_trait]
+#[boxed_async]
 impl MemberEndpoint for LiveWithArchive {
     async fn query(
         &self,

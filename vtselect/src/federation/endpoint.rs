@@ -5,13 +5,13 @@ use super::failure::{MAX_TEXT_BYTES, MemberFailure};
 use super::health::EndpointHealth;
 use super::protocol::{MemberInfo, PLAN_CONTENT_TYPE, PLAN_PATH, PlanRequest, SILENCE_TIMEOUT};
 use super::response::{FrameReader, ResultReader};
-use async_trait::async_trait;
 use axum::body::to_bytes;
 use axum::http::header::{ACCEPT_ENCODING, CONTENT_TYPE};
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
 use common_cluster::{Extent, NodeQuery};
+use common_macros::boxed_async;
 use common_model::ids::TenantId;
 use common_model::otlp::ResourceCache;
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream};
@@ -96,7 +96,7 @@ impl RemoteEndpoint {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl MemberEndpoint for RemoteEndpoint {
     async fn query(
         &self,

@@ -5,10 +5,10 @@ use super::SelectNodeConfig;
 use crate::api_error::{PlainTextFormat, QueryApiError};
 use crate::federation::{FederationService, MemberCredentialsConfig, are_members};
 use crate::{erase, retention};
-use async_trait::async_trait;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
+use common_macros::boxed_async;
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::QueryPlan;
 use common_server::http::{ServerLifecycle, ServerPhase};
@@ -67,7 +67,7 @@ pub(super) struct OptionalClusterSource {
     pub view: Arc<RemoteClusterView>,
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for OptionalClusterSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         if self.view.is_stopped() {

@@ -2,7 +2,7 @@
 
 use super::PrometheusApi;
 use crate::SelectConfig;
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use common_memory_store::MemoryStore;
 use common_model::ids::TraceId;
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
@@ -14,7 +14,7 @@ use vtselect_runner::query::QueryRunner;
 /// Fails service graph plans that have no trace limit.
 struct HugeTraceSource(MemoryStore);
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for HugeTraceSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         assert!(!context.is_partial_allowed());

@@ -12,11 +12,11 @@ mod slo;
 mod synonyms;
 
 use crate::{SelectConfig, http_router};
-use async_trait::async_trait;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use common_base::config::Period;
+use common_macros::boxed_async;
 use common_memory_store::MemoryStore;
 use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
 use common_model::otlp::encode::{group_by_origin, protobuf};
@@ -120,7 +120,7 @@ async fn router_with(spans: &[Span]) -> Router {
 /// A span source that responds after a few milliseconds.
 struct SlowSpanSource(MemoryStore);
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for SlowSpanSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         tokio::time::sleep(Duration::from_millis(5)).await;

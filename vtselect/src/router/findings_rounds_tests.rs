@@ -2,10 +2,10 @@
 
 use crate::SelectConfig;
 use crate::router::query_apis;
-use async_trait::async_trait;
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, StatusCode};
 use axum::{Extension, Router};
+use common_macros::boxed_async;
 use common_memory_store::evaluate_plan;
 use common_model::span::Span;
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
@@ -35,7 +35,7 @@ struct RoundCountingSource {
     max_running_plans: usize,
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for RoundCountingSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         let round = self.rounds.load(Ordering::Relaxed) + 1;

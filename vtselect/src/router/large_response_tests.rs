@@ -2,11 +2,11 @@
 
 use crate::SelectConfig;
 use crate::router::http_router;
-use async_trait::async_trait;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use axum::response::Response;
 use common_base::config::ByteSize;
+use common_macros::boxed_async;
 use common_memory_store::MemoryStore;
 use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
 use common_model::otlp::encode::protobuf;
@@ -30,7 +30,7 @@ static POOL: LazyLock<Arc<QueryThreadPool>> = LazyLock::new(|| QueryThreadPool::
 /// A store whose own work does not count against the query.
 struct UnlimitedSource(MemoryStore);
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for UnlimitedSource {
     async fn query(&self, plan: QueryPlan, _: QueryContext) -> Result<QueryResultStream, QueryError> {
         self.0.query(plan, QueryContext::unlimited()).await

@@ -14,7 +14,7 @@ use super::message_split;
 use super::metrics::{self, StreamingRangeQuery};
 use super::request::TempoCall;
 use super::search_execution::{RunningTempoSearch, SearchDelivery};
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use std::collections::BTreeMap;
@@ -47,7 +47,7 @@ impl StreamingQuerier {
 
 type TempoResponseStream<T> = BoxStream<'static, Result<T, Status>>;
 
-#[async_trait]
+#[boxed_async]
 impl service::StreamingQuerier for StreamingQuerier {
     type SearchStream = TempoResponseStream<SearchResponse>;
     type SearchTagsStream = TempoResponseStream<SearchTagsResponse>;

@@ -1,9 +1,9 @@
 use super::{UiApi, UiProcessInfo, UiStorageBackend};
 use crate::SelectConfig;
-use async_trait::async_trait;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use common_cluster::{QuotaVerdict, StoreStats, TenantOverrides, TenantPolicy, TenantRetention};
+use common_macros::boxed_async;
 use common_memory_store::MemoryStore;
 use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
 use common_model::otlp::encode::{group_by_origin, protobuf};
@@ -242,7 +242,7 @@ async fn status_warns_about_a_full_quota_but_not_to_other_tenants() {
 /// Storage that cannot be reached.
 struct UnreachableSource;
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for UnreachableSource {
     async fn query(&self, _: QueryPlan, _: QueryContext) -> Result<QueryResultStream, QueryError> {
         Err(QueryError::Unavailable("s1 is away".into()))

@@ -3,11 +3,11 @@
 
 use super::{BASE, ZipkinApi};
 use crate::SelectConfig;
-use async_trait::async_trait;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use common_base::config::ByteSize;
+use common_macros::boxed_async;
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::{Resource, Span, SpanEvent, SpanKind, StatusCode};
 use common_model::time::UnixNanos;
@@ -35,7 +35,7 @@ struct ZipkinTestSource {
     partial: bool,
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for ZipkinTestSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         if self.partial {

@@ -6,12 +6,12 @@ pub use repair::RepairableStore;
 
 use crate::leaf::{ExportStream, Leaf};
 use crate::store::{DiscardProgress, DiscardStep, Engine, StepFilter};
-use async_trait::async_trait;
 use bytes::Bytes;
 use common_cluster::{
     ClusterState, Extent, NodeResponseStream, Placement, PullItemStream, PullScope, ReplicaWrite, Slot, SlotDigest,
     StoreStats, TransferStep, UsageByDay,
 };
+use common_macros::boxed_async;
 use common_model::ids::{Epoch, TenantId};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{QueryContext, QueryError, WriteError};
@@ -23,7 +23,7 @@ use vtstorage_disk::error::StorageError;
 const SHORT_OF_SPACE_PERCENT: u64 = 75;
 
 /// Stores this node's replicas of spans. [`Engine`] stores them on disk, and simulations in memory.
-#[async_trait]
+#[boxed_async]
 pub trait ReplicaStore: RepairableStore {
     /// Stores spans durably. A retried request is deduplicated per slot, as long as the slot's owners have not changed.
     /// `slots` is the cluster's number of slots.
@@ -179,7 +179,7 @@ pub trait ReplicaStore: RepairableStore {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl ReplicaStore for Engine {
     fn is_busy(&self) -> bool {
         self.is_flush_behind()

@@ -6,8 +6,8 @@
 use crate::peer::{
     ConsensusMessage, ForwardOutcome, JoinAccepted, LeaseReply, LeaseRequest, NodeIntroduction, Peer, PeerError,
 };
-use async_trait::async_trait;
 use common_cluster::{ClusterCommand, NewMember, NodeId};
+use common_macros::boxed_async;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -48,7 +48,7 @@ struct GatedPeer {
 
 macro_rules! gated_calls {
     ($($name:ident($($arg:ident: $type:ty),*) -> $response:ty;)*) => {
-        #[async_trait]
+        #[boxed_async]
         impl Peer for GatedPeer {
             async fn introduce(&self) -> Result<NodeIntroduction, PeerError> {
                 self.peer.introduce().await

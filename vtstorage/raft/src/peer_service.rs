@@ -9,10 +9,10 @@ use super::peer::{
 use super::permitted;
 use super::propose::{ProposeError, ProposeOutcome};
 use super::raft::CommandReply;
-use async_trait::async_trait;
 use common_cluster::{
     ClusterCommand, ClusterMember, ClusterState, CommandRejection, HeartbeatReports, NewMember, NodeId,
 };
+use common_macros::boxed_async;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -20,7 +20,7 @@ use tokio::time::timeout;
 /// Maximum time to wait for the state version that a hint count requires. Also the timeout for probing a joining node.
 const HANDLER_WAIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-#[async_trait]
+#[boxed_async]
 impl Peer for ClusterCore {
     async fn introduce(&self) -> Result<NodeIntroduction, PeerError> {
         Ok(self.introduction())

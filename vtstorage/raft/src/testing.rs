@@ -6,10 +6,10 @@ use super::{
     LeaseRequest, LocalNodeInfo, LocalStore, NodeIntroduction, Peer, PeerConnector, PeerDiscovery, PeerError,
     RebalanceConfig, SystemPeerResolver,
 };
-use async_trait::async_trait;
 use common_cluster::{
     ClusterCommand, ClusterId, ClusterSettings, ClusterState, ExplicitFlags, Incarnation, NewMember, NodeId, NodeWeight,
 };
+use common_macros::boxed_async;
 use common_model::date::Date;
 use std::sync::Arc;
 
@@ -87,7 +87,7 @@ impl PeerConnector for NullEnvironment {
 
 macro_rules! unanswered {
     ($($name:ident($($type:ty),*) -> $answer:ty;)*) => {
-        #[async_trait]
+        #[boxed_async]
         impl Peer for NullEnvironment {
             $(async fn $name(&self $(, _: $type)*) -> Result<$answer, PeerError> {
                 Err(PeerError::Unreachable("nobody is there".to_owned()))

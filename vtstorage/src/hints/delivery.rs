@@ -4,9 +4,9 @@
 use super::combine::{CombinedHints, MAX_UNCOMPRESSED_BYTES, combine};
 use super::queue::HintQueue;
 use super::rate_limiter::ByteRateLimiter;
-use async_trait::async_trait;
 use common_base::backoff::Backoff;
 use common_cluster::{HintAction, HintActionFn, NodeId, ReplicaWrite};
+use common_macros::boxed_async;
 use common_plan::contract::WriteError;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use std::collections::BTreeSet;
@@ -33,7 +33,7 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(1);
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Receives the hints that were stored for a node.
-#[async_trait]
+#[boxed_async]
 pub trait HintRecipient: Send + Sync {
     /// See [`common_cluster::PeerNode::deliver_hint`].
     async fn deliver(&self, write: ReplicaWrite) -> Result<(), WriteError>;

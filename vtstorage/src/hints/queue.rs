@@ -1,7 +1,7 @@
 //! The interface to the storage of pending hints.
 
-use async_trait::async_trait;
 use common_cluster::{HintCount, NodeId, ReplicaWrite};
+use common_macros::boxed_async;
 use common_plan::contract::WriteError;
 use tokio::sync::watch;
 use vtstorage_disk::error::StorageError;
@@ -9,7 +9,7 @@ use vtstorage_engine::store::{Hint, HintStore};
 
 /// Stores the writes that other nodes missed. [`HintStore`] implements it in the engine, and simulations implement it
 /// in memory.
-#[async_trait]
+#[boxed_async]
 pub trait HintQueue: Send + Sync + 'static {
     /// Stores a write for `target`. It is durable once this returns `Ok`.
     ///
@@ -45,7 +45,7 @@ pub trait HintQueue: Send + Sync + 'static {
     async fn remove(&self, target: NodeId, numbers: Vec<u64>) -> Result<(), StorageError>;
 }
 
-#[async_trait]
+#[boxed_async]
 impl HintQueue for HintStore {
     async fn put(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
         Self::put(self, target, write).await

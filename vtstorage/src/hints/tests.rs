@@ -1,8 +1,8 @@
 //! Tests of hint delivery between two stores.
 
 use super::{HintDelivery, HintRecipient, HintRecipientLookup};
-use async_trait::async_trait;
 use common_cluster::{HintAction, NodeId, Placement, ReplicaWrite, RequestPart, Slot};
+use common_macros::boxed_async;
 use common_model::ids::{Epoch, RequestId, TenantId};
 use common_plan::contract::WriteError;
 use parking_lot::Mutex;
@@ -36,7 +36,7 @@ struct FakeHintTarget {
     rejected_request: Option<u128>,
 }
 
-#[async_trait]
+#[boxed_async]
 impl HintRecipient for FakeHintTarget {
     async fn deliver(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         let ids = write.parts.iter().map(|part| part.id.0).collect::<Vec<_>>();

@@ -4,9 +4,9 @@
 use super::TieringService;
 use super::metadata_store::MetadataStore;
 use crate::job::{BackgroundJob, JobRunner};
-use async_trait::async_trait;
 use common_base::backoff::Backoff;
 use common_cluster::{ClusterState, Extent, NodeId, plan_call_reads, plan_reads};
+use common_macros::boxed_async;
 use common_model::ids::TenantId;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::QueryPlan;
@@ -140,7 +140,7 @@ struct NodeRollupSources<'j> {
     extents: &'j PlannedExtents,
 }
 
-#[async_trait]
+#[boxed_async]
 impl RollupSources for NodeRollupSources<'_> {
     fn extent(&self, role: ReaderRole, kind: RollupKind) -> Option<Extent> {
         let state: &ClusterState = match role {

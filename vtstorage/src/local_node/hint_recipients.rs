@@ -6,8 +6,8 @@
 
 use crate::hints::{HintRecipient, HintRecipientLookup};
 use crate::transfer::PeerLookup;
-use async_trait::async_trait;
 use common_cluster::{ClusterState, NodeId, PeerNode, ReplicaWrite, Slot, SlotSet};
+use common_macros::boxed_async;
 use common_plan::contract::WriteError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ struct RedirectingHintRecipient {
     cluster: Arc<ClusterNode>,
 }
 
-#[async_trait]
+#[boxed_async]
 impl HintRecipient for RedirectingHintRecipient {
     async fn deliver(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         let state = self.cluster.state().ok_or_else(not_a_member_error)?;

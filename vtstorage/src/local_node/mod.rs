@@ -10,12 +10,12 @@ use crate::hints::HintQueue;
 use crate::lifecycle::{EpochTracker, EpochWriteGuard, ErasureService, LifecycleServices, TieringService};
 use crate::server::StorageServiceHost;
 use crate::transfer::{ClientWriteCounter, PeerLookup, ReplicaGcProgress, serve_pull};
-use async_trait::async_trait;
 use common_cluster::{
     ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice, MemberState, NodeId,
     NodeOperation, NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItemStream,
     RemoteWriteLease, ReplicaWrite, SpanPullRequest, StorageNode, StoreStats,
 };
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_plan::contract::{QueryContext, QueryError, WriteError};
@@ -264,7 +264,7 @@ fn peer_unavailable(error: PeerError) -> WriteError {
     WriteError::Unavailable(error.to_string())
 }
 
-#[async_trait]
+#[boxed_async]
 impl StorageNode for LocalNode {
     async fn write(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         let (state, guard) = self.admit_write(&write).await?;
@@ -377,7 +377,7 @@ fn with_sync_status(part: NodeResponsePart, node_in_sync: bool) -> NodeResponseP
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl PeerNode for LocalNode {
     async fn deliver_hint(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         let state = self.state()?;

@@ -10,6 +10,7 @@ use super::writes::{self, ReceivedWrite, write_status};
 use axum::Router;
 use common_base::memory::{MemoryConsumer, is_memory_exhausted, is_memory_nearly_full};
 use common_cluster::{ClusterState, InsertNodeNotice, NodeId, NodeOperation, PeerNode, ReplicaWrite, StoreStats};
+use common_macros::boxed_async;
 use common_model::ids::TenantId;
 use common_plan::contract::{QueryError, QueryMemoryPool, WriteError};
 use common_server::http::{ServerLifecycle, ServerPhase};
@@ -179,7 +180,7 @@ impl StorageService {
     }
 }
 
-#[tonic::async_trait]
+#[boxed_async]
 impl Storage for StorageService {
     async fn hello(&self, _: Request<HelloRequest>) -> Result<Response<HelloResponse>, Status> {
         let NodeHandshake {

@@ -4,11 +4,11 @@ use super::context::TransferContext;
 use super::metrics::TransferMetrics;
 use super::throttle::TransferThrottle;
 use crate::hints::ByteRateLimiter;
-use async_trait::async_trait;
 use common_cluster::{
     ClusterCommand, ClusterState, FeatureLevel, HintCount, NodeId, NodeQuery, NodeResponseStream, PeerNode,
     PullItemStream, ReplicaWrite, SpanPullRequest, StorageNode,
 };
+use common_macros::boxed_async;
 use common_model::ids::Epoch;
 use common_plan::contract::{QueryContext, QueryError, WriteError};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ fn unexpected_call() -> WriteError {
     WriteError::Unavailable("not called in this test".into())
 }
 
-#[async_trait]
+#[boxed_async]
 impl StorageNode for MockPeer {
     async fn write(&self, _: ReplicaWrite) -> Result<(), WriteError> {
         Err(unexpected_call())
@@ -44,7 +44,7 @@ impl StorageNode for MockPeer {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl PeerNode for MockPeer {
     async fn deliver_hint(&self, _: ReplicaWrite) -> Result<(), WriteError> {
         Err(unexpected_call())

@@ -1,7 +1,7 @@
 //! The API of a storage node for retention rules and downsampling. A standalone store implements it too.
 
 use crate::{DownsamplingRequest, DownsamplingState, TieringReport};
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_plan::contract::WriteError;
 use serde::{Deserialize, Serialize};
@@ -48,7 +48,7 @@ pub struct DownsamplingReport {
 
 /// The downsampling operations of a store. [`WriteError::Invalid`] means that the request was rejected and that any
 /// other node would reject it too.
-#[async_trait]
+#[boxed_async]
 pub trait DownsamplingAdmin: Send + Sync + 'static {
     async fn report(&self) -> Result<DownsamplingReport, WriteError>;
 

@@ -1,8 +1,8 @@
 //! The erasure API of a storage node. A standalone store implements it too.
 
 use crate::{ErasureId, ErasureRecord, ErasureRegistry, ErasureRequest};
-use async_trait::async_trait;
 use bytes::Bytes;
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_plan::contract::WriteError;
 use serde::{Deserialize, Serialize};
@@ -67,7 +67,7 @@ pub struct ErasureBackupReport {
 
 /// The erasure operations of a store. [`WriteError::Invalid`] means that the request was rejected and that any other
 /// node would reject it too.
-#[async_trait]
+#[boxed_async]
 pub trait ErasureAdmin: Send + Sync + 'static {
     async fn report(&self) -> Result<ErasureReport, WriteError>;
 

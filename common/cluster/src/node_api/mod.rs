@@ -8,8 +8,8 @@ pub(super) mod peer;
 pub(super) mod stats;
 
 use crate::{ClusterState, DownsamplingAdmin, ErasureAdmin, NodeId, NodeOperation, RemoteWriteLease, Slot, SlotSet};
-use async_trait::async_trait;
 use bytes::Bytes;
+use common_macros::boxed_async;
 use common_model::ids::{Epoch, RequestId, TenantId};
 use common_plan::contract::{QueryContext, QueryError, WriteError};
 use common_plan::query::{QueryPlan, QueryResult};
@@ -109,7 +109,7 @@ pub enum NodeResponsePart {
 pub type NodeResponseStream = BoxStream<'static, Result<NodeResponsePart, QueryError>>;
 
 /// The client interface of a storage node.
-#[async_trait]
+#[boxed_async]
 pub trait StorageNode: Send + Sync + 'static {
     /// Stores spans durably. Idempotent per (request, slot).
     ///

@@ -1,8 +1,8 @@
 //! The calls that storage nodes make to each other, for hints, transfers and quotas.
 
 use crate::{Extent, NodeId, ReplicaWrite, Slot, SlotDigest, StorageNode, UsageByDay};
-use async_trait::async_trait;
 use bytes::Bytes;
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
@@ -98,7 +98,7 @@ pub enum PullItem {
 pub type PullItemStream = BoxStream<'static, Result<PullItem, WriteError>>;
 
 /// The interface of a storage node for other storage nodes.
-#[async_trait]
+#[boxed_async]
 pub trait PeerNode: StorageNode {
     /// Stores the spans of a hint addressed to this node, regardless of their epoch. Idempotent like
     /// [`StorageNode::write`].

@@ -1,8 +1,8 @@
 //! The write interface between roles.
 
 use super::WriteError;
-use async_trait::async_trait;
 use bytes::Bytes;
+use common_macros::boxed_async;
 use common_model::ids::{RequestId, TenantId};
 
 /// One validated client request to be stored.
@@ -17,7 +17,7 @@ pub struct BatchWrite {
 }
 
 /// Accepts spans. Once a write returns `Ok`, its spans survive a process crash and are visible to every query.
-#[async_trait]
+#[boxed_async]
 pub trait SpanSink: Send + Sync + 'static {
     /// Writes a whole batch or nothing.
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError>;

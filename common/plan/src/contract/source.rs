@@ -2,7 +2,7 @@
 
 use super::{QueryContext, QueryError};
 use crate::query::{QueryPlan, QueryResult};
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use futures::stream::{BoxStream, StreamExt};
 
 /// A stream of the parts of a query result, as they become ready. Dropping it cancels the query. The parts can be
@@ -10,7 +10,7 @@ use futures::stream::{BoxStream, StreamExt};
 pub type QueryResultStream = BoxStream<'static, Result<QueryResult, QueryError>>;
 
 /// Executes query plans over the spans it holds, including all spans that were acknowledged before the call.
-#[async_trait]
+#[boxed_async]
 pub trait SpanSource: Send + Sync + 'static {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError>;
 }

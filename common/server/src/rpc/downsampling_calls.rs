@@ -3,8 +3,8 @@
 
 use super::proto::KeepMessage;
 use super::{StorageNodeClient, status};
-use async_trait::async_trait;
 use common_cluster::{DownsamplingAdmin, DownsamplingReport, DownsamplingRequest};
+use common_macros::boxed_async;
 use common_plan::contract::WriteError;
 use serde::Serialize;
 use std::sync::Arc;
@@ -58,7 +58,7 @@ fn to_write_error(node: &StorageNodeClient, status: &Status) -> WriteError {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl DownsamplingAdmin for StorageNodeClient {
     async fn report(&self) -> Result<DownsamplingReport, WriteError> {
         let response = self

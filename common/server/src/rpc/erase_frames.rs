@@ -3,9 +3,9 @@
 
 use super::proto::EraseFrame;
 use super::{MAX_FRAME_PAYLOAD_BYTES, StorageNodeClient, status};
-use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use common_cluster::{ErasureAdmin, ErasureBackupReport, ErasureId, ErasureRecord, ErasureReport, ErasureRequest};
+use common_macros::boxed_async;
 use common_plan::contract::WriteError;
 use serde::{Deserialize, Serialize};
 use tonic::{Status, Streaming};
@@ -111,7 +111,7 @@ async fn send_call(node: &StorageNodeClient, call: &EraseCall, data: &Bytes) -> 
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl ErasureAdmin for StorageNodeClient {
     async fn report(&self) -> Result<ErasureReport, WriteError> {
         serde_json::from_slice(&send_call(self, &EraseCall::Report, &Bytes::new()).await?).map_err(decode_error)

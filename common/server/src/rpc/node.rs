@@ -14,12 +14,12 @@ use super::state::{lease_from_proto, lease_to_proto};
 use super::tenant_messages::tenant_usage_from_proto;
 use super::write_stream::WriteStreamClient;
 use super::{MAX_MESSAGE_BYTES, MAX_STATE_MESSAGE_BYTES, messages, proto, status, write_frames};
-use async_trait::async_trait;
 use common_cluster::{
     ClusterId, ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice, NodeId,
     NodeOperation, NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItem,
     PullItemStream, RemoteWriteLease, ReplicaWrite, SpanPullRequest, StorageNode, StoreStats, TrashStats,
 };
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::otlp::ResourceCache;
@@ -279,7 +279,7 @@ impl From<proto::Notice> for InsertNodeNotice {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl StorageNode for StorageNodeClient {
     async fn write(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         let frames = stream::iter(write_frames::frames(write, None)?);
@@ -369,7 +369,7 @@ impl StorageNode for StorageNodeClient {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl PeerNode for StorageNodeClient {
     async fn deliver_hint(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         let frames = stream::iter(write_frames::frames(write, None)?);

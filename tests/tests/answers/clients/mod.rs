@@ -8,10 +8,10 @@ mod request;
 mod schema;
 
 use crate::open_engine;
-use async_trait::async_trait;
 use axum::Router;
 use axum::extract::{MatchedPath, Request};
 use axum::middleware::map_request;
+use common_macros::boxed_async;
 use common_memory_store::MemoryStore;
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::QueryPlan;
@@ -133,7 +133,7 @@ async fn check_all_clients(source: Arc<dyn SpanSource>) {
 /// A source that marks every result as partial.
 struct AlwaysPartialSource(Arc<dyn SpanSource>);
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for AlwaysPartialSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         context.mark_partial();

@@ -1,7 +1,7 @@
 //! Runs the contract suite on a union in which nearly every trace with several spans crosses.
 
 use super::fixture::{MemberStore, federate, request};
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use common_model::otlp::decode;
 use common_model::span::Span;
 use common_plan::contract::{
@@ -24,7 +24,7 @@ fn is_in_first_member(span: &Span) -> bool {
     (span.trace_id.0[15] ^ span.span_id.0[7]).is_multiple_of(2)
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSink for ScatteredStore {
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError> {
         let spans = decode::spans(&batch.otlp).map_err(|error| WriteError::Invalid(error.to_string()))?;
@@ -35,7 +35,7 @@ impl SpanSink for ScatteredStore {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for ScatteredStore {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         if plan.shape == QueryShape::Calls {

@@ -1,6 +1,6 @@
 //! Members in this process, with optional latency and faults.
 
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use common_memory_store::MemoryStore;
 use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
 use common_model::span::{Resource, SERVICE_NAME, Span, SpanKind};
@@ -104,7 +104,7 @@ impl TestEndpoint {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl MemberEndpoint for TestEndpoint {
     async fn query(
         &self,

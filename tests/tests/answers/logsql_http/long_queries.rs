@@ -42,14 +42,7 @@ impl Drop for QueryEndGuard {
 struct EndlessSource(Sender<QueryLifecycleEvent>);
 
 impl SpanSource for EndlessSource {
-    fn query<'a: 'f, 'f>(
-        &'a self,
-        _: QueryPlan,
-        context: QueryContext,
-    ) -> BoxFuture<'f, Result<QueryResultStream, QueryError>>
-    where
-        Self: 'f,
-    {
+    fn query(&self, _: QueryPlan, context: QueryContext) -> BoxFuture<'_, Result<QueryResultStream, QueryError>> {
         self.0.try_send(QueryLifecycleEvent::Started).expect("room");
         let running = QueryEndGuard(self.0.clone());
         let end = async move {

@@ -1,8 +1,8 @@
 //! Corruption of a simulated store, and its side of repairs and verification.
 
 use super::{DiskChange, SimStore, StoredSpan, TODAY, split_by_slot};
-use async_trait::async_trait;
 use common_cluster::{DigestKind, Extent, PullItem, TransferStep, VerificationFindings};
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::Epoch;
 use common_model::time::{TimeRange, UnixNanos};
@@ -61,7 +61,7 @@ impl SimStore {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl RepairableStore for SimStore {
     async fn comparison_digests(
         &self,

@@ -1,11 +1,11 @@
 //! An in-memory cluster with fault injection, for testing the write path.
 
-use async_trait::async_trait;
 use common_cluster::{
     ClusterCommand, ClusterId, ClusterSettings, ClusterState, ClusterView, Incarnation, NewMember, NodeId,
     NodeOperation, NodeQuery, NodeResponseStream, Placement, PlacementEntry, ReplicaWrite, Slot, SlotSet,
     SlownessChange, StaleMarker, StorageNode,
 };
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, TraceId};
 use common_plan::contract::{QueryContext, QueryError, WriteError};
@@ -273,7 +273,7 @@ impl MockStorageNode {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl StorageNode for MockStorageNode {
     async fn write(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         self.call(CallKind::Write, || self.store(&write)).await

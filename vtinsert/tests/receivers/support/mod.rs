@@ -78,7 +78,7 @@ impl RecordingSink {
     }
 }
 
-#[async_trait::async_trait]
+#[common_macros::boxed_async]
 impl SpanSink for RecordingSink {
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError> {
         self.started.send_modify(|started| *started += 1);

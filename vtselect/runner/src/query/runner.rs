@@ -483,7 +483,7 @@ fn describe_metrics() {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use async_trait::async_trait;
+    use common_macros::boxed_async;
     use common_plan::contract::QueryResultStream;
     use common_plan::query::CatalogQuery;
     use common_server::tenancy::TenantRegistry;
@@ -505,7 +505,7 @@ mod tests {
     /// A source that never returns results. It reports the context of each query.
     struct HangingSource(mpsc::Sender<QueryContext>);
 
-    #[async_trait]
+    #[boxed_async]
     impl SpanSource for HangingSource {
         async fn query(&self, _: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
             self.0

@@ -12,7 +12,7 @@ use super::shared::{self, GrpcResponseStream, JaegerGrpcSearch, SharedJaegerApi,
 use crate::archive::ArchiveCaller;
 use crate::jaeger::envelope::JaegerApiError;
 use crate::jaeger::handlers::JaegerApiCall;
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use common_model::span::Span;
 use common_plan::query::QueryPlan;
 use prost::Message as _;
@@ -28,7 +28,7 @@ pub(super) fn server(api: SharedJaegerApi) -> QueryServiceServer<JaegerV2Service
         .accept_compressed(Zstd)
 }
 
-#[async_trait]
+#[boxed_async]
 impl QueryService for JaegerV2Service {
     type GetTraceStream = GrpcResponseStream<SpansResponseChunk>;
     type FindTracesStream = GrpcResponseStream<SpansResponseChunk>;

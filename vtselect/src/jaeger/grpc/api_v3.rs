@@ -17,7 +17,7 @@ use super::shared::{
 use crate::jaeger::envelope::JaegerApiError;
 use crate::jaeger::handlers::JaegerApiCall;
 use crate::jaeger::ids::parse_trace_id;
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use common_plan::query::traces::TraceSummary as StoredTraceSummary;
 use common_plan::query::{QueryPlan, QueryShape};
 use prost::Message as _;
@@ -39,7 +39,7 @@ pub(super) fn capabilities(api: SharedJaegerApi) -> CapabilitiesServer<JaegerV3S
         .accept_compressed(Zstd)
 }
 
-#[async_trait]
+#[boxed_async]
 impl Capabilities for JaegerV3Service {
     async fn get_capabilities(
         &self,
@@ -49,7 +49,7 @@ impl Capabilities for JaegerV3Service {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl QueryService for JaegerV3Service {
     type GetTraceStream = GrpcResponseStream<TracesData>;
     type FindTracesStream = GrpcResponseStream<TracesData>;

@@ -15,7 +15,7 @@ use super::shared::{
     search_shape, service_summaries, summaries_shape,
 };
 use crate::jaeger::handlers::JaegerApiCall;
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use common_model::otlp::decode::any_value;
 use common_plan::query::traces::TraceSummary as StoredTraceSummary;
 use common_plan::query::{QueryPlan, QueryShape};
@@ -47,7 +47,7 @@ pub(super) fn capabilities(api: SharedJaegerApi) -> CapabilitiesServer<JaegerSto
         .accept_compressed(Zstd)
 }
 
-#[async_trait]
+#[boxed_async]
 impl TraceReader for JaegerStorageService {
     type GetTracesStream = GrpcResponseStream<TracesData>;
     type FindTracesStream = GrpcResponseStream<TracesData>;
@@ -145,7 +145,7 @@ impl TraceReader for JaegerStorageService {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl DependencyReader for JaegerStorageService {
     async fn get_dependencies(
         &self,
@@ -158,7 +158,7 @@ impl DependencyReader for JaegerStorageService {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl Capabilities for JaegerStorageService {
     async fn get_capabilities(
         &self,

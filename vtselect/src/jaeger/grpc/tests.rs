@@ -13,8 +13,8 @@ use super::message::storage::{
 use super::message::{api_v2, api_v3, expression};
 use super::*;
 use crate::SelectConfig;
-use async_trait::async_trait;
 use axum::Router;
+use common_macros::boxed_async;
 use common_memory_store::MemoryStore;
 use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
 use common_model::otlp::decode;
@@ -95,7 +95,7 @@ async fn router(source: Arc<dyn SpanSource>) -> Router {
 /// A source that returns its spans but flags every result as partial.
 struct PartialResultSource(MemoryStore);
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for PartialResultSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         context.mark_partial();

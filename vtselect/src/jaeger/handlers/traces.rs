@@ -134,9 +134,9 @@ async fn respond(found: FoundTraces, missing: Vec<MissingTrace>, pretty: bool) -
 mod tests {
     use crate::SelectConfig;
     use crate::jaeger::JaegerApi;
-    use async_trait::async_trait;
     use axum::body::{Body, to_bytes};
     use axum::http::Request;
+    use common_macros::boxed_async;
     use common_model::ids::{SpanId, TraceId};
     use common_model::span::{Span, Trace};
     use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
@@ -151,7 +151,7 @@ mod tests {
     /// A source with one trace that returns each span in a separate result part.
     struct SplitTraceSource;
 
-    #[async_trait]
+    #[boxed_async]
     impl SpanSource for SplitTraceSource {
         async fn query(&self, _: QueryPlan, _: QueryContext) -> Result<QueryResultStream, QueryError> {
             let part = |id: u8| {

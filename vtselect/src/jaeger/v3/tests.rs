@@ -4,10 +4,10 @@ mod edge_cases;
 
 use crate::SelectConfig;
 use crate::jaeger::JaegerApi;
-use async_trait::async_trait;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use bytes::Bytes;
+use common_macros::boxed_async;
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::{Resource, Span, SpanKind, StatusCode};
 use common_model::time::UnixNanos;
@@ -31,7 +31,7 @@ struct FixedSpanSource {
     partial: bool,
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for FixedSpanSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         if self.partial {

@@ -181,8 +181,8 @@ impl<'e> ServiceEdgeJson<'e> {
 mod tests {
     use super::*;
     use crate::SelectConfig;
-    use async_trait::async_trait;
     use axum::body::{Body, to_bytes};
+    use common_macros::boxed_async;
     use common_memory_store::MemoryStore;
     use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
     use common_model::otlp::encode::protobuf;
@@ -197,7 +197,7 @@ mod tests {
     /// Rejects plans that a storage node of release 0.2.0 does not support, with the given error.
     struct Schema2Store(MemoryStore, fn() -> QueryError);
 
-    #[async_trait]
+    #[boxed_async]
     impl SpanSource for Schema2Store {
         async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
             match WireSchema::for_plan(&plan, &[1, 2]) {

@@ -8,11 +8,11 @@ mod tools;
 
 use super::tools::TOOLS;
 use crate::{SelectConfig, http_router};
-use async_trait::async_trait;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use common_base::config::Period;
+use common_macros::boxed_async;
 use common_model::ids::{SpanId, TenantId, TraceId};
 use common_model::span::{Resource, Span, SpanEvent, SpanKind, StatusCode};
 use common_model::time::UnixNanos;
@@ -32,7 +32,7 @@ const SHOP_HOUR: [&str; 2] = ["2023-11-14T22:00:00Z", "2023-11-14T23:00:00Z"];
 /// A span source with fixed spans for the default tenant.
 struct FixedSpanSource(Vec<Span>);
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for FixedSpanSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         let spans = if plan.tenant == TenantId::default() {

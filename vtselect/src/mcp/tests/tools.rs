@@ -261,7 +261,7 @@ async fn one_huge_trace_does_not_skew_the_comparison() {
 
 struct PartialSpanSource(FixedSpanSource);
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for PartialSpanSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         context.mark_partial();
@@ -342,7 +342,7 @@ async fn allow_partial_response_is_read_from_the_url() {
 /// Never responds, and sends the context of each plan to a channel.
 struct HangingSpanSource(tokio::sync::mpsc::Sender<QueryContext>);
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for HangingSpanSource {
     async fn query(&self, _: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         self.0.send(context).await.unwrap();

@@ -85,7 +85,7 @@ async fn silence_is_absent_and_has_no_ratio_or_quantile() {
 /// A span source that records its plans.
 struct RecordingSpanSource(MemoryStore, Arc<Mutex<Vec<QueryPlan>>>);
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for RecordingSpanSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         self.1.lock().push(plan.clone());

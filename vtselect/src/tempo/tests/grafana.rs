@@ -80,7 +80,7 @@ async fn attribute_columns_have_a_single_type() {
 /// A source that marks every result as partial.
 struct AlwaysPartialSource(Vec<Span>);
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for AlwaysPartialSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         context.mark_partial();

@@ -46,7 +46,7 @@ async fn search_results_are_streamed_incrementally() {
 /// A source that never returns results. It reports the context of each query.
 struct NeverRespondingSource(mpsc::Sender<QueryContext>);
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for NeverRespondingSource {
     async fn query(&self, _: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         self.0.send(context).await.unwrap();

@@ -2,9 +2,9 @@
 //! other APIs.
 
 use crate::{SelectConfig, http_router};
-use async_trait::async_trait;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
+use common_macros::boxed_async;
 use common_memory_store::MemoryStore;
 use common_model::time::UnixNanos;
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
@@ -28,7 +28,7 @@ struct RecordingSource {
     queries: Mutex<Vec<RecordedQuery>>,
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for RecordingSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         self.queries.lock().push(RecordedQuery {

@@ -7,8 +7,8 @@ use super::query::{CorruptionFlag, LeafQuery, TraceIndex, mark_partial_or_fail};
 use super::stream::{LeafResultPart, LeafResultStream};
 use super::{ColdPartitions, Leaf, execute};
 use crate::store::{BlockFinder, Engine, FilterValueHashes, StoreView, VariantSelector};
-use async_trait::async_trait;
 use common_cluster::{Extent, NodeResponsePart, NodeResponseStream};
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::otlp::ResourceCache;
@@ -216,7 +216,7 @@ fn with_end_marker(results: LeafResultStream, corruption: CorruptionFlag) -> Nod
     parts.boxed()
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for Engine {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         Leaf(self).prepare(plan, context)?.start()

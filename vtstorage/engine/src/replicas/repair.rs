@@ -2,8 +2,8 @@
 
 use crate::leaf::{DuplicateSearch, KnownSpans, Leaf};
 use crate::store::{CorruptPart, Engine, StepFilter};
-use async_trait::async_trait;
 use common_cluster::{DigestKind, Extent, PullItem, TransferStep, VerificationFindings};
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::Epoch;
 use common_model::time::{TimeRange, UnixNanos};
@@ -11,7 +11,7 @@ use common_plan::contract::WriteError;
 use vtstorage_disk::error::StorageError;
 
 /// The part of a [`super::ReplicaStore`] that verification and repairs use. Its methods fail on disk errors.
-#[async_trait]
+#[boxed_async]
 pub trait RepairableStore: Send + Sync + 'static {
     /// Returns the digests of the beginning of `starts`, and where they end. Fails if some of these spans are corrupt.
     async fn comparison_digests(
@@ -62,7 +62,7 @@ pub trait RepairableStore: Send + Sync + 'static {
     async fn drop_partition_for_repair(&self, day: Date) -> Result<(), StorageError>;
 }
 
-#[async_trait]
+#[boxed_async]
 impl RepairableStore for Engine {
     async fn comparison_digests(
         &self,

@@ -3,8 +3,8 @@
 
 use super::{MetaBatch, MetaChange, MetaDisk, MetaFamily, MetaRecord};
 use crate::identity;
-use async_trait::async_trait;
 use common_cluster::NodeId;
+use common_macros::boxed_async;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
@@ -131,7 +131,7 @@ fn apply(keys: &mut RecordMap, change: MetaChange) {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl MetaDisk for MemoryDisk {
     fn load(&self, family: MetaFamily) -> io::Result<Vec<MetaRecord>> {
         let contents = self.contents.lock();

@@ -7,7 +7,7 @@ mod rocks;
 pub use memory::MemoryDisk;
 pub use rocks::RocksDisk;
 
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use std::io;
 use std::sync::Arc;
 
@@ -65,7 +65,7 @@ pub type MetaRecord = (Vec<u8>, Vec<u8>);
 
 /// Durable storage for a node's cluster metadata. Errors are permanent: after one, nothing more is written, because the
 /// contents of the disk are unknown. While the disk is full, writes wait.
-#[async_trait]
+#[boxed_async]
 pub trait MetaDisk: Send + Sync + 'static {
     /// Returns all records of a column family, sorted by key. Blocks, so it is only called at startup.
     ///

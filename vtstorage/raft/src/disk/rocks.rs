@@ -2,7 +2,7 @@
 //! share the next sync.
 
 use super::{MetaBatch, MetaChange, MetaDisk, MetaFamily, MetaRecord};
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     ColumnFamilyDescriptor, DBRecoveryMode, DBWithThreadMode, ErrorKind, IteratorMode, MultiThreaded, Options,
@@ -162,7 +162,7 @@ impl Drop for RocksDisk {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl MetaDisk for RocksDisk {
     fn load(&self, family: MetaFamily) -> io::Result<Vec<MetaRecord>> {
         load(&self.db, family)

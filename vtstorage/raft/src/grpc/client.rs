@@ -8,8 +8,8 @@ use crate::peer::{
     ConsensusMessage, ForwardOutcome, JoinAccepted, LeaseReply, LeaseRequest, NodeIntroduction, Peer, PeerConnector,
     PeerError, RaftMessageKind,
 };
-use async_trait::async_trait;
 use common_cluster::{ClusterCommand, ClusterId, NewMember, NodeId, PeerNode as _};
+use common_macros::boxed_async;
 use common_plan::contract::WriteError;
 use common_server::rpc::proto::raft_client::RaftClient;
 use common_server::rpc::proto::{ForwardRequest, IntroduceRequest};
@@ -109,7 +109,7 @@ fn invalid_json_error(error: serde_json::Error) -> PeerError {
     PeerError::Rejected(format!("invalid message: {error}"))
 }
 
-#[async_trait]
+#[boxed_async]
 impl Peer for RemotePeer {
     async fn introduce(&self) -> Result<NodeIntroduction, PeerError> {
         let response = self

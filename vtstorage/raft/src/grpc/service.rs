@@ -5,8 +5,8 @@ use super::messages::{
     lease_request_from_proto, member_from_proto,
 };
 use crate::peer::{ConsensusMessage, ForwardOutcome, Peer, PeerError, RaftMessageKind};
-use async_trait::async_trait;
 use common_cluster::{ClusterId, NodeId};
+use common_macros::boxed_async;
 use common_server::rpc::proto;
 use common_server::rpc::proto::raft_server::{Raft, RaftServer};
 use common_server::rpc::{MAX_MESSAGE_BYTES, MAX_STATE_MESSAGE_BYTES};
@@ -61,7 +61,7 @@ impl RaftGrpcService {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl Raft for RaftGrpcService {
     async fn introduce(&self, _: Request<proto::IntroduceRequest>) -> RaftRpcResult<proto::Introduction> {
         let introduction = self.peer.introduce().await.map_err(peer_error_to_status)?;

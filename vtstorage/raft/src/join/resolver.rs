@@ -1,10 +1,10 @@
 //! Resolves the host names of peers.
 
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use common_server::rpc::NodeCredentials;
 
 /// Resolves `host:port` to addresses.
-#[async_trait]
+#[boxed_async]
 pub trait PeerResolver: Send + Sync + 'static {
     /// Returns all addresses of a name as `ip:port`, or an empty list if it cannot be resolved now.
     async fn resolve(&self, peer: &str) -> Vec<String>;
@@ -15,7 +15,7 @@ pub trait PeerResolver: Send + Sync + 'static {
 #[derive(Clone, Debug, Default)]
 pub struct SystemPeerResolver(pub NodeCredentials);
 
-#[async_trait]
+#[boxed_async]
 impl PeerResolver for SystemPeerResolver {
     async fn resolve(&self, peer: &str) -> Vec<String> {
         self.0.resolve(peer).await.unwrap_or_else(|error| {

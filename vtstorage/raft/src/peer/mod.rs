@@ -1,11 +1,11 @@
 //! The interface for membership traffic between storage nodes. It is implemented by the gRPC client for remote nodes,
 //! by the node itself for incoming requests, and in memory for tests.
 
-use async_trait::async_trait;
 use common_cluster::{
     ClusterCommand, ClusterId, FeatureLevel, HeartbeatReport, HeartbeatReports, Incarnation, NewMember, NodeId,
     NodeWeight,
 };
+use common_macros::boxed_async;
 use common_model::date::Date;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -184,7 +184,7 @@ pub enum PeerError {
 }
 
 /// A storage node as seen by other storage nodes. Callers are responsible for timeouts.
-#[async_trait]
+#[boxed_async]
 pub trait Peer: Send + Sync + 'static {
     async fn introduce(&self) -> Result<NodeIntroduction, PeerError>;
 

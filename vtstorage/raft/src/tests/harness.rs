@@ -7,8 +7,8 @@ use crate::{
     ClusterNode, ClusterNodeParams, ConsensusConfig, LocalNodeInfo, LocalStore, Peer, PeerConnector, PeerDiscovery,
     PeerResolver,
 };
-use async_trait::async_trait;
 use common_cluster::{ClusterSettings, ClusterState, Incarnation, NodeId, NodeWeight, ResolvedFlags};
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_server::http::{ConnectionLimits, HttpApp, ServerLifecycle, serve};
 use common_server::rpc::{NodeCredentials, with_auth};
@@ -107,7 +107,7 @@ impl LocalStore for FakeStore {
 
 struct IdentityResolver;
 
-#[async_trait]
+#[boxed_async]
 impl PeerResolver for IdentityResolver {
     async fn resolve(&self, peer: &str) -> Vec<String> {
         vec![peer.to_owned()]

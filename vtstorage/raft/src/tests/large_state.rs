@@ -6,8 +6,8 @@ use crate::{
     ConsensusMessage, ForwardOutcome, JoinAccepted, LeaseReply, LeaseRequest, NodeIntroduction, Peer,
     PeerConnector as _, PeerError, RaftMessageKind,
 };
-use async_trait::async_trait;
 use common_cluster::{ClusterCommand, ClusterId, NewMember, NodeId};
+use common_macros::boxed_async;
 use common_server::rpc::{MAX_MESSAGE_BYTES, NodeCredentials};
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ struct LargeResponsePeer;
 
 macro_rules! reject_calls {
     ($($name:ident($($type:ty),*) -> $response:ty;)*) => {
-        #[async_trait]
+        #[boxed_async]
         impl Peer for LargeResponsePeer {
             async fn consensus(&self, _: ConsensusMessage) -> Result<Vec<u8>, PeerError> {
                 Ok(vec![0; OVERSIZED_BYTES])

@@ -4,8 +4,8 @@ use crate::{
     ConsensusMessage, ForwardOutcome, JoinAccepted, LeaseReply, LeaseRequest, NodeIntroduction, Peer, PeerConnector,
     PeerError,
 };
-use async_trait::async_trait;
 use common_cluster::{ClusterCommand, NewMember, NodeId};
+use common_macros::boxed_async;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -114,7 +114,7 @@ impl PeerConnector for MemoryPeerConnector {
 
 macro_rules! forward_calls {
     ($($name:ident($($arg:ident: $type:ty),*) -> $response:ty;)*) => {
-        #[async_trait]
+        #[boxed_async]
         impl Peer for MemoryPeerLink {
             $(async fn $name(&self $(, $arg: $type)*) -> Result<$response, PeerError> {
                 let response = self.net.reach(&self.from, &self.to).await?.$name($($arg),*).await;

@@ -13,8 +13,8 @@ use crate::backups::location::BackupLocation;
 use crate::backups::service::BackupService;
 use crate::lifecycle::ErasureArchive;
 use crate::snapshots::RestoreRecord;
-use async_trait::async_trait;
 use common_cluster::{ErasureBackupReport, ErasureRecord, ErasureRegistry, ErasureRequest};
+use common_macros::boxed_async;
 use common_plan::contract::WriteError;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use std::time::Duration;
 /// Select nodes wait 30 seconds for a withdrawal.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 
-#[async_trait]
+#[boxed_async]
 impl ErasureArchive for BackupService {
     async fn report_backups(&self, erasure: Option<&ErasureRecord>) -> ErasureBackupReport {
         let mut report = ErasureBackupReport::default();

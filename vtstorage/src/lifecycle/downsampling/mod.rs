@@ -11,8 +11,8 @@ mod worker;
 use super::closing_gate::ClosingGate;
 use super::metadata_store::MetadataStore;
 use crate::job::JobRunner;
-use async_trait::async_trait;
 use common_cluster::{DownsamplingAdmin, DownsamplingChange, DownsamplingReport, DownsamplingRequest};
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_plan::contract::WriteError;
 use metadata::{DownsamplingMetadata, DownsamplingSnapshot};
@@ -128,7 +128,7 @@ impl DownsamplingService {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl DownsamplingAdmin for DownsamplingService {
     async fn report(&self) -> Result<DownsamplingReport, WriteError> {
         let snapshot = self.metadata.snapshot_from_state(self.metadata.store.require_state()?);

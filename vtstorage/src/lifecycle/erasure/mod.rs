@@ -5,12 +5,12 @@ mod worker;
 use super::metadata_store::MetadataStore;
 use crate::job::JobRunner;
 use crate::snapshots::SnapshotManager;
-use async_trait::async_trait;
 use bytes::Bytes;
 use common_cluster::{
     ClusterCommand, ClusterState, ErasureAdmin, ErasureBackupReport, ErasureChange, ErasureId, ErasureProgress,
     ErasureRecord, ErasureReport, ErasureRequest, ErasureStep, FolderOwnership,
 };
+use common_macros::boxed_async;
 use common_model::erasure::{ErasureList, sha256};
 use common_plan::contract::{QueryError, WriteError};
 use std::sync::{Arc, OnceLock};
@@ -21,7 +21,7 @@ use vtstorage_engine::store::Engine;
 const MAX_UNREFERENCED_LISTS: usize = 64;
 
 /// The backup location, which keeps copies of the erasure requests for restores.
-#[async_trait]
+#[boxed_async]
 pub trait ErasureArchive: Send + Sync + 'static {
     /// See [`ErasureAdmin::report_backups`]. Failures become warnings in the report.
     async fn report_backups(&self, erasure: Option<&ErasureRecord>) -> ErasureBackupReport;
@@ -158,7 +158,7 @@ impl ErasureService {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl ErasureAdmin for ErasureService {
     async fn report(&self) -> Result<ErasureReport, WriteError> {
         let current = self.metadata.require_state()?;

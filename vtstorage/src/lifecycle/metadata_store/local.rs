@@ -1,8 +1,8 @@
 //! The metadata store of a standalone node, which is its own leader and has the only replica.
 
 use super::{MetadataError, MetadataStore, ReplicaHealth};
-use async_trait::async_trait;
 use common_cluster::{ClusterCommand, ClusterState, ErasureAdmin, NodeId, NodeTenantUsage, STANDALONE_NODE, SlotSet};
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_plan::contract::WriteError;
@@ -24,7 +24,7 @@ impl LocalMetadataStore {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl MetadataStore for LocalMetadataStore {
     fn node_id(&self) -> NodeId {
         STANDALONE_NODE

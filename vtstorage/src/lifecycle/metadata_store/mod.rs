@@ -8,10 +8,10 @@ mod raft;
 pub use local::LocalMetadataStore;
 pub(crate) use raft::RaftMetadataStore;
 
-use async_trait::async_trait;
 use common_cluster::{
     ClusterCommand, ClusterState, CommandRejection, ErasureAdmin, Extent, NodeId, NodeTenantUsage, Slot, SlotSet,
 };
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_plan::contract::WriteError;
@@ -65,7 +65,7 @@ pub enum ReplicaHealth {
 }
 
 /// Access to the lifecycle state, and to the nodes that follow it.
-#[async_trait]
+#[boxed_async]
 pub trait MetadataStore: Send + Sync + 'static {
     /// Returns the id of this node.
     fn node_id(&self) -> NodeId;

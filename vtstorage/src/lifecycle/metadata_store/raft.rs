@@ -3,8 +3,8 @@
 use super::{MetadataError, MetadataStore, ReplicaHealth};
 use crate::lifecycle::epochs::EpochTracker;
 use crate::transfer::{AntiEntropySync, PeerLookup};
-use async_trait::async_trait;
 use common_cluster::{ClusterCommand, ClusterState, ErasureAdmin, NodeId, NodeTenantUsage, SlotSet};
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_plan::contract::WriteError;
@@ -40,7 +40,7 @@ impl RaftMetadataStore {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl MetadataStore for RaftMetadataStore {
     fn node_id(&self) -> NodeId {
         self.cluster.id()

@@ -5,9 +5,9 @@
 use super::reopen::unmerged_spans_warning;
 use super::restored::UNLISTED_WARNING;
 use super::{TieringService, runs_of_all_variants, visible_runs};
-use async_trait::async_trait;
 use common_cluster::DEFAULT_SLOT_COUNT;
 use common_cluster::{Extent, NodeResponsePart, NodeResponseStream, Slot, SlotSet, TieringState};
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::time::TimeRange;
 use common_plan::contract::{CaveatReason, QueryContext, QueryError, QueryResultStream, SpanSource};
@@ -573,7 +573,7 @@ fn unavailable_to_storage_error(error: QueryError) -> QueryError {
 }
 
 /// Used by a standalone store.
-#[async_trait]
+#[boxed_async]
 impl SpanSource for TieringService {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         if !self.is_in_use() {

@@ -1,7 +1,6 @@
 //! Tests of a storage node's gRPC server, which runs in-process and is called through the client that other nodes use.
 
 use super::*;
-use async_trait::async_trait;
 use axum::Router;
 use bytes::Bytes;
 use common_base::config::ByteSize;
@@ -10,6 +9,7 @@ use common_cluster::{
     NodeQuery, NodeResponsePart, NodeResponseStream, PeerNode, PullItem, PullItemStream, PullScope, ReplicaWrite,
     RequestPart, Slot, SlotDigest, SlotSet, SpanPullRequest, StorageNode,
 };
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, TenantId};
 use common_plan::contract::{QueryContext, QueryError, WriteError};
@@ -100,7 +100,7 @@ impl Drop for NotifyOnDrop {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl StorageNode for FakeStorageNode {
     async fn write(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         if write.epoch == Epoch(0) {
@@ -138,7 +138,7 @@ impl StorageNode for FakeStorageNode {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl PeerNode for FakeStorageNode {
     async fn pull(&self, pull: SpanPullRequest) -> Result<PullItemStream, WriteError> {
         if pull.version == 0 {

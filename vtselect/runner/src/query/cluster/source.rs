@@ -10,8 +10,8 @@ use super::search::{search, slots_of_traces};
 use super::turns::ResponseTurns;
 use super::usage;
 use super::whole_traces;
-use async_trait::async_trait;
 use common_cluster::{ClusterView, DEFAULT_SLOW_NODE_THRESHOLD_MILLIS, Extent};
+use common_macros::boxed_async;
 use common_plan::contract::{CaveatReason, QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape};
 use futures::stream;
@@ -68,7 +68,7 @@ impl ClusterSource {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for ClusterSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         context.check()?;

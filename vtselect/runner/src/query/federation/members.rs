@@ -2,7 +2,7 @@
 
 use super::crossing::CrossingBudget;
 use super::overlap::OverlapChecks;
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use common_model::ids::TenantId;
 use common_model::time::TimeRange;
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
@@ -14,7 +14,7 @@ use std::sync::Arc;
 pub const LOCAL_MEMBER: &str = "local";
 
 /// Runs plans on the storage of one deployment.
-#[async_trait]
+#[boxed_async]
 pub trait MemberEndpoint: Send + Sync + 'static {
     /// Like [`SpanSource::query`].
     ///
@@ -48,7 +48,7 @@ pub struct LocalEndpoint {
     pub deployment_id: Box<dyn Fn() -> Option<String> + Send + Sync>,
 }
 
-#[async_trait]
+#[boxed_async]
 impl MemberEndpoint for LocalEndpoint {
     async fn query(
         &self,

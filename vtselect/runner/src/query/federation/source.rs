@@ -7,7 +7,7 @@ use super::members::{Federation, MemberCall};
 use super::targets::{self, Target, reads_all_copies};
 use super::{groups, summaries};
 use crate::query::QueryRequest;
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use common_model::ids::{TenantId, TraceId};
 use common_plan::contract::{CaveatReason, QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::parts::TraceGrouping;
@@ -58,7 +58,7 @@ impl UnionSource {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for UnionSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         context.check()?;

@@ -9,7 +9,7 @@ mod sample;
 #[cfg(test)]
 mod tests;
 
-use async_trait::async_trait;
+use common_macros::boxed_async;
 use common_model::span::Span;
 use common_model::time::TimeRange;
 use common_plan::contract::{Estimate, QueryContext, QueryError, QueryResultStream, SpanSource, collect};
@@ -51,7 +51,7 @@ impl MessageLinkSource {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSource for MessageLinkSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         let QueryShape::ServiceGraph(graph_query) = &plan.shape else {

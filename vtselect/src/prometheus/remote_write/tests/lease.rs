@@ -2,11 +2,11 @@
 
 use super::*;
 use crate::prometheus::remote_write::lease::RemoteWriteLeaseClient;
-use async_trait::async_trait;
 use common_cluster::{
     ClusterCommand, ClusterId, ClusterMember, ClusterSettings, ClusterState, ClusterView, Incarnation, NewMember,
     NodeId, NodeQuery, NodeResponseStream, RemoteWriteLease, ReplicaWrite, StorageNode, apply,
 };
+use common_macros::boxed_async;
 use common_plan::contract::{QueryContext, QueryError, WriteError};
 use std::collections::BTreeMap;
 use tokio::task::JoinHandle;
@@ -53,7 +53,7 @@ fn unavailable<T>() -> Result<T, WriteError> {
     Err(WriteError::Unavailable("not here".to_owned()))
 }
 
-#[async_trait]
+#[boxed_async]
 impl StorageNode for FakeLeaseStorage {
     async fn write(&self, _: ReplicaWrite) -> Result<(), WriteError> {
         unavailable()

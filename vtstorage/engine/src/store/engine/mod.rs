@@ -34,9 +34,9 @@ use crate::store::setup::config::StorageConfig;
 use crate::store::setup::disk_watchdog::{DiskWatchdog, UnresponsiveDisk};
 use crate::store::setup::environment::StoreEnvironment;
 use crate::store::setup::failpoint::FailpointConfig;
-use async_trait::async_trait;
 use common_base::memory::MemoryBudget;
 use common_cluster::{DiskCapacity, Incarnation, PendingDiskLimit, StoreStats};
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::today::CurrentTimeBounds;
 use common_plan::contract::{BatchWrite, QueryContext, SpanSink, WriteError};
@@ -428,7 +428,7 @@ impl Drop for Engine {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl SpanSink for Engine {
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError> {
         self.inner.writer.write(batch).await

@@ -1,10 +1,10 @@
 //! An in-memory cluster with fault injection.
 
-use async_trait::async_trait;
 use common_cluster::{
     ClusterId, ClusterSettings, ClusterState, ClusterView, Extent, Incarnation, NewMember, NodeId, NodeQuery,
     NodeResponsePart, NodeResponseStream, Placement, PlacementEntry, ReplicaWrite, Slot, StaleMarker, StorageNode,
 };
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
 use common_model::span::{Resource, Span};
@@ -125,7 +125,7 @@ fn split_into_parts(result: QueryResult) -> Vec<QueryResult> {
     }
 }
 
-#[async_trait]
+#[boxed_async]
 impl StorageNode for FakeQueryNode {
     async fn write(&self, _: ReplicaWrite) -> Result<(), WriteError> {
         unreachable!("these tests do not write")

@@ -9,9 +9,9 @@ use crate::leaf::aggregate::graph::{self, CallRollupOutcome};
 use crate::leaf::query::LeafQuery;
 use crate::leaf::{ColdPartitions, CorruptionFlag};
 use crate::store::{BuildTicket, Engine, RollupStore, background};
-use async_trait::async_trait;
 use common_base::memory::MemoryConsumer;
 use common_cluster::Extent;
+use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
@@ -61,7 +61,7 @@ pub enum ReaderRole {
 }
 
 /// What a node knows about its data beyond its local store.
-#[async_trait]
+#[boxed_async]
 pub trait RollupSources: Sync {
     /// Returns the extent that this node is queried for while all nodes are up, or `None` if there is no such assignment.
     fn extent(&self, role: ReaderRole, kind: RollupKind) -> Option<Extent>;

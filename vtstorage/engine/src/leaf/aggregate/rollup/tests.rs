@@ -10,8 +10,8 @@ use crate::leaf::query::LeafQuery;
 use crate::leaf::{ColdPartitions, CorruptionFlag, execute};
 use crate::store::Engine;
 use crate::store::testing::{TODAY, noon, open, trace_id, write_spans};
-use async_trait::async_trait;
 use common_cluster::{Extent, Slot};
+use common_macros::boxed_async;
 use common_model::ids::{SpanId, TenantId};
 use common_model::span::sampling::{SamplingRules, SamplingSettings};
 use common_model::span::{Resource, Span, SpanKind, StatusCode};
@@ -121,7 +121,7 @@ async fn filled_store(dir: &std::path::Path) -> Arc<Engine> {
 
 struct LocalSources(Vec<(ReaderRole, Extent)>);
 
-#[async_trait]
+#[boxed_async]
 impl RollupSources for LocalSources {
     fn extent(&self, role: ReaderRole, _: RollupKind) -> Option<Extent> {
         let found = self.0.iter().find(|(known, _)| *known == role);
