@@ -17,7 +17,7 @@ git -C "$root" rev-parse --verify --quiet HEAD >/dev/null || die 'this is not a 
 [ -z "$(git -C "$root" status --porcelain --untracked-files=no)" ] || die 'there are uncommitted changes: commit or stash them'
 for name in $(compgen -e); do
   case $name in
-    *RUSTFLAGS | CFLAGS | CXXFLAGS | CPPFLAGS | LDFLAGS | CARGO_PROFILE_RELEASE_* | CARGO_BUILD_TARGET)
+    *RUSTFLAGS | CFLAGS | EXTRA_CFLAGS | CXXFLAGS | CPPFLAGS | LDFLAGS | CARGO_PROFILE_RELEASE_* | CARGO_BUILD_TARGET)
       die "$name is set, so the build would not be reproducible: unset it" ;;
   esac
 done
