@@ -1,6 +1,7 @@
 //! Configuration errors. Each message names the offending flag, key or variable.
 
 use super::effective::FlagSource;
+use super::other_binaries::server_flag_names;
 use super::unsupported_flags::migration_hint;
 use std::path::PathBuf;
 
@@ -51,6 +52,9 @@ pub enum ConfigError {
 fn hint(prefix: &str, name: &str, nearest: &Option<String>) -> String {
     if let Some(advice) = migration_hint(name) {
         return format!("; {advice}");
+    }
+    if server_flag_names().any(|flag| flag == name) {
+        return "; only other components have it".to_owned();
     }
     nearest
         .as_ref()

@@ -24,13 +24,15 @@ pub const VTCTL_FLAGS: &[&str] = &[
     "yes",
 ];
 
+/// Returns the current and former names of the flags of all servers.
+pub(super) fn server_flag_names() -> impl Iterator<Item = &'static str> {
+    SERVER_FLAGS.lines().flat_map(all_names)
+}
+
 /// True if the variable `name` sets a flag of any binary.
 pub(super) fn is_known(prefix: &str, name: &str) -> bool {
-    let flags = SERVER_FLAGS
-        .lines()
-        .flat_map(all_names)
-        .chain(VTCTL_FLAGS.iter().copied());
-    flags
+    server_flag_names()
+        .chain(VTCTL_FLAGS.iter().copied())
         .map(|flag| variable_name(prefix, flag))
         .any(|known| known.eq_ignore_ascii_case(name))
 }

@@ -158,6 +158,10 @@ fn unknown_names_suggest_the_nearest() {
     );
     assert_eq!(load_error(&["--qqq"], &[]), "unknown flag --qqq");
     assert_eq!(
+        load_error(&["--storage.restoreNode=a"], &[]),
+        "unknown flag --storage.restoreNode; only other components have it"
+    );
+    assert_eq!(
         load_error(&["-httpAuth.username=ann"], &[]),
         "unknown flag --httpAuth.username; configure users with --auth.config"
     );
