@@ -12,7 +12,7 @@ die() { printf 'release: %s\n' "$*" >&2; exit 1; }
 [ $# -ge 1 ] || die 'usage: make.sh FOLDER [REGISTRY [TAG]]'
 options=(--out="$(realpath -m "$1")" --registry="${2:-}" --tag="${3:-}")
 
-# Check all preconditions before the build, which takes half an hour.
+# Check all preconditions before the build, which is long.
 git -C "$root" rev-parse --verify --quiet HEAD >/dev/null || die 'this is not a Git clone: build the release from a clone'
 [ -z "$(git -C "$root" status --porcelain --untracked-files=no)" ] || die 'there are uncommitted changes: commit or stash them'
 for name in $(compgen -e); do
