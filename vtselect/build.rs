@@ -103,6 +103,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
+/// With `boxed_async`, the implementations of the services compile faster.
 fn generator() -> tonic_prost_build::Builder {
     tonic_prost_build::configure()
         .btree_map(".")

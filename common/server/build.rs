@@ -7,6 +7,7 @@ const PROTO_FILES: [&str; 2] = ["../proto/vt/v1/storage.proto", "../proto/vt/v1/
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=../proto");
     let descriptors = protox::compile(PROTO_FILES, ["../proto"])?;
+    // With `boxed_async`, the implementations of the services compile faster.
     tonic_prost_build::configure()
         .bytes(".")
         .trait_attribute(".", "#[common_macros::boxed_async]")
