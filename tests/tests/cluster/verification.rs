@@ -125,8 +125,9 @@ fn a_repair_waits_for_disk_space_and_the_node_keeps_its_spans_when_it_returns() 
     let mut cluster = layout.start();
     // The bytes matter here, and fewer spans need less CPU for them.
     let spans_per_day = tests::short_or_long(500, 4_000);
-    for days_ago in 0..6 {
-        let spans = spans_with_noise(days_ago + 1, spans_per_day, days_ago, 1_024_000 / spans_per_day);
+    // A returning node receives a slot's whole day again if it has missed a span of it, so today stays empty.
+    for days_ago in 1..=6 {
+        let spans = spans_with_noise(days_ago, spans_per_day, days_ago, 1_024_000 / spans_per_day);
         send(&cluster, &spans);
     }
     let total_spans = 6 * spans_per_day + 30;

@@ -151,6 +151,7 @@ impl PlacementBuilder {
         (cost <= pass.max_cost && self.can_replace(slot, from, to)).then(|| MoveRank {
             cost,
             receiver_lacks_spans: !holders.has_spans_on(receiver),
+            donor_is_reader: holders.is_read_by(donor),
             donor_is_complete: holders.is_complete_on(donor),
             ring_position: self.candidate_order(slot).iter().position(|index| *index == to),
         })
@@ -163,6 +164,8 @@ struct MoveRank {
     cost: MoveCost,
     /// A receiver that stores part of the history needs a smaller transfer.
     receiver_lacks_spans: bool,
+    /// Distinguishes only the slots of a returning node. For others, it is part of the cost.
+    donor_is_reader: bool,
     /// Giving away a slot that the donor has not received yet only redirects a transfer.
     donor_is_complete: bool,
     ring_position: Option<usize>,

@@ -242,6 +242,32 @@ fn node_that_returns_after_the_repair_gets_its_former_slots() {
 }
 
 #[test]
+fn node_that_returns_after_the_repair_gets_its_former_slots_whoever_reads_them() {
+    let settings = settings(64, 2);
+    for all in members(60, 1).chunks(3) {
+        let node = all[2].id;
+        let before = assign_owners(&[], all, &settings);
+        let was_owner = |slot: usize| before[slot].contains(&node);
+        // One of the remaining nodes reads most of the former slots, and the other one all others.
+        let holders = |slot: usize| {
+            let reader = &all[usize::from(was_owner(slot) && !slot.is_multiple_of(4))];
+            let repaired = Placement::new(vec![vec![all[0].id, all[1].id]]);
+            let mut holders = SlotHolders::from_history(&repaired.slots[0], Some(reader.id));
+            holders.leftover_holders.extend(was_owner(slot).then_some(node));
+            holders
+        };
+        let previous: Vec<SlotHolders> = (0..before.len()).map(holders).collect();
+        let after = assign_owners(&previous, all, &settings);
+        check_even(&after, 3, 2);
+        let is_owner = |slot: usize| after[slot].contains(&node);
+        let gained = (0..after.len()).filter(|slot| is_owner(*slot) && !was_owner(*slot));
+        let lost = (0..after.len()).filter(|slot| was_owner(*slot) && !is_owner(*slot));
+        // Its share may differ within the tolerance, but it exchanges no slot for another.
+        assert_eq!(gained.count().min(lost.count()), 0, "{node}");
+    }
+}
+
+#[test]
 fn return_after_a_join_with_kept_history_gives_no_slot_to_another_node() {
     let all = members(6, 1);
     for remaining in [&all[1..], &all[..5]] {

@@ -75,10 +75,14 @@ impl SlotHolders {
         self.complete.contains(&node)
     }
 
+    pub(super) fn is_read_by(&self, node: NodeId) -> bool {
+        self.reader == Some(node)
+    }
+
     /// Returns the owners, starting with those that are most expensive to lose.
     pub(super) fn owners_by_importance(&self) -> Vec<NodeId> {
         let mut owners = self.owners.clone();
-        owners.sort_by_key(|node| (!self.is_complete_on(*node), self.reader != Some(*node)));
+        owners.sort_by_key(|node| (!self.is_complete_on(*node), !self.is_read_by(*node)));
         owners
     }
 
@@ -97,9 +101,11 @@ impl SlotHolders {
     /// Returns the cost of replacing `from` with `to` among the `planned` owners.
     pub(super) fn move_cost(&self, planned: impl Iterator<Item = NodeId>, from: NodeId, to: NodeId) -> MoveCost {
         let mut remaining = planned.filter(|node| *node != from).chain([to]);
+        // A returning node would otherwise have to receive another slot in place of one that it stores.
+        let is_return = self.leftover_holders.contains(&to);
         if self.is_complete_on(from) && !remaining.any(|node| self.is_complete_on(node)) {
             MoveCost::SplitHistory
-        } else if self.reader == Some(from) {
+        } else if self.is_read_by(from) && !is_return {
             MoveCost::ReaderChange
         } else if self.has_spans_on(from) && !self.owners.contains(&to) {
             MoveCost::Transfer
