@@ -84,6 +84,12 @@ impl TimeRange {
         self.start > self.end
     }
 
+    /// Returns the shortest range that contains both.
+    #[must_use]
+    pub fn hull(self, other: Self) -> Self {
+        Self::new(self.start.min(other.start), self.end.max(other.end))
+    }
+
     /// Returns the part of the range after `time`, if there is any.
     pub fn after(&self, time: UnixNanos) -> Option<Self> {
         (time < self.end).then(|| Self::new(UnixNanos(time.0 + 1).max(self.start), self.end))

@@ -43,7 +43,7 @@ impl RollupChecker {
                 details: &[row % 4],
             };
             let series = builder.series_number(key).unwrap();
-            let start = UnixNanos(u64::from(row % 3) * INTERVAL_NANOS[0] + 1);
+            let start = UnixNanos(u64::from(row % 3) * INTERVAL_NANOS[1] + 1);
             builder.add(series, start, [u64::from(row).pow(4)], Some(TraceId([row; 16])));
         }
         let scope = RollupScope {

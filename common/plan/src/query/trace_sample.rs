@@ -26,6 +26,31 @@ pub fn filter(ranges: u32) -> SpanFilter {
     SpanFilter::Test(Column::Computed(column), Predicate::Int { min: 0, max })
 }
 
+/// Returns a filter for the spans of `sample`, and for any others that a store can count without reading them. It bounds
+/// the cost of a plan whatever rollups the stores have. Stores of earlier releases count only the sample.
+pub fn or_rolled_up(sample: SpanFilter) -> SpanFilter {
+    match sample {
+        SpanFilter::All => SpanFilter::All,
+        sample => SpanFilter::Or(vec![sample, rolled_up()]),
+    }
+}
+
+/// Stands for the spans that a rollup has counted. A scan rules it out without reading anything.
+fn rolled_up() -> SpanFilter {
+    let column = ComputedColumn::new("rollup:counted", SpanExpr::Any(Vec::new()));
+    let is_counted = SpanFilter::Test(Column::Computed(column), Predicate::Exists);
+    SpanFilter::And(vec![SpanFilter::None, is_counted])
+}
+
+/// Returns the filter that applies to the spans in rollups: `filter` without its [`or_rolled_up`] conditions.
+pub fn for_rollups(filter: &SpanFilter) -> SpanFilter {
+    match filter {
+        SpanFilter::And(parts) => parts.iter().map(for_rollups).fold(SpanFilter::All, SpanFilter::and),
+        SpanFilter::Or(parts) if parts.last() == Some(&rolled_up()) => SpanFilter::All,
+        other => other.clone(),
+    }
+}
+
 /// Returns the argument of [`filter`], if that made this predicate.
 pub fn selected_ranges(column: &Column, predicate: &Predicate) -> Option<u32> {
     match predicate {

@@ -247,20 +247,24 @@ impl RunningAggregation {
         accumulator: &mut GroupAccumulator,
         reader: &mut SourceReader<'_, '_>,
         matching: &RowSet,
-        reusable_columns: ColumnReuse<'_>,
+        mut reusable_columns: ColumnReuse<'_>,
     ) -> Result<(), StorageError> {
         let query = &self.query;
         let aggregation = &*self.aggregation;
+        let mut conditions = Vec::with_capacity(aggregation.functions.len());
+        for function in &aggregation.functions {
+            let rows = function.condition.as_ref().map(|condition| {
+                let rows = matching.clone();
+                condition.filter_candidates_with_reuse(reader.source(), query.tenant(), rows, &mut reusable_columns)
+            });
+            conditions.push(rows.transpose()?);
+        }
         let matched = MatchedRows::new(matching);
         let mut columns = AggregateColumns::new(&aggregation.columns, reusable_columns, &matched);
         let grouping = RowGrouping::new(aggregation, &mut columns, reader.source())?;
         let group_indexes = accumulator.get_or_insert_groups(&grouping);
-        for (function_index, function) in aggregation.functions.iter().enumerate() {
+        for (function_index, (function, condition)) in aggregation.functions.iter().zip(conditions).enumerate() {
             let source = reader.source();
-            let condition = match &function.condition {
-                Some(condition) => Some(condition.filter_candidates(source, query.tenant(), matching.clone())?),
-                None => None,
-            };
             function
                 .columns
                 .iter()

@@ -3,7 +3,8 @@
 //!
 //! `filter` evaluates a plan's filter to the set of matching rows of a *source*, which is a block or a head batch. One
 //! module per query shape then processes those rows: `search`, `traces`, `calls`, `catalog`, `columns`,
-//! `attribute_keys`, `rows`, `aggregate`, `summaries`. `group_filters` rules out blocks before they are opened.
+//! `attribute_keys`, `rows`, `aggregate`, `summaries`. `group_filters` rules out blocks before they are opened, and
+//! `fragments` finds the other rows of their traces.
 //!
 //! `weights` applies sampling weights, and `extent` restricts rows to the requested slots and epochs. `execute` runs a
 //! plan on the query pool, `fanout` parallelizes it over the pool's threads, and `stream` returns the result to the
@@ -20,6 +21,7 @@ mod execute;
 mod extent;
 mod fanout;
 pub mod filter;
+mod fragments;
 mod group_filters;
 mod hidden;
 mod parts;

@@ -1,5 +1,6 @@
 //! The state of one running query: its plan, its view of the store and its limits.
 
+use super::aggregate::rollup::RollupPruning;
 use super::extent::ExtentFilter;
 use super::filter::{FieldBound, RowFilter, TokenCondition};
 use super::group_filters::GroupFilterProbe;
@@ -72,6 +73,8 @@ pub(super) struct LeafQuery {
     pub(super) filter: RowFilter,
     /// `None` if no block can be ruled out without opening it.
     pub(super) group_filters: Option<GroupFilterProbe>,
+    /// Likewise, by the series of rollups.
+    pub(super) rollup_pruning: Option<RollupPruning>,
     /// The rows that a restricted query leaves out. `plan` has the shape without the restriction.
     pub(super) hidden: HiddenRowFilter,
     pub(super) context: QueryContext,
@@ -96,6 +99,7 @@ pub(super) struct LeafQuery {
 }
 
 /// How a query handles blocks that cannot be read.
+#[derive(Clone)]
 enum CorruptionPolicy {
     Fail,
     /// Skips them and sets the flag.
@@ -158,6 +162,7 @@ impl LeafQuery {
             plan,
             filter,
             group_filters: None,
+            rollup_pruning: None,
             hidden,
             context,
             view,
@@ -190,6 +195,16 @@ impl LeafQuery {
             corruption_policy: CorruptionPolicy::Partial,
             ..self
         }
+    }
+
+    /// Returns a query for another plan that sees the same spans. It reads no rollups, and its reads are not counted.
+    pub(super) fn for_other_plan(&self, plan: QueryPlan, context: QueryContext) -> Result<Self, QueryError> {
+        Ok(Self {
+            max_trace_duration: self.max_trace_duration,
+            extent: self.extent.clone(),
+            corruption_policy: self.corruption_policy.clone(),
+            ..Self::new(plan, context, self.view.clone(), self.index.clone(), self.pool.clone())?
+        })
     }
 
     /// True if this is a cluster query, restricted to an extent.
@@ -334,15 +349,14 @@ impl LeafQuery {
 
     /// Returns false only if no row of the block matches the filter. Does not open the block.
     pub(super) fn may_match(&self, block: &StoredBlock) -> bool {
-        self.group_filters
-            .as_ref()
-            .is_none_or(|filters| filters.may_match(block, &*self.index))
+        (self.rollup_pruning.as_ref()).is_none_or(|pruning| pruning.may_match(self, block))
+            && (self.group_filters.as_ref()).is_none_or(|filters| filters.may_match(block, &*self.index))
     }
 
     /// Returns the `blocks` that [may match](Self::may_match). A scan that can end early should instead check each
     /// block when it reaches it.
     pub(super) fn retain_matching(&self, blocks: Vec<Arc<StoredBlock>>) -> Result<Vec<Arc<StoredBlock>>, StorageError> {
-        if self.group_filters.is_none() {
+        if self.group_filters.is_none() && self.rollup_pruning.is_none() {
             return Ok(blocks);
         }
         let mut matching = Vec::new();

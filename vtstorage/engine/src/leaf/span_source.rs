@@ -1,6 +1,7 @@
 //! The entry points for queries: implements `SpanSource` for the engine, and prepares queries from other nodes.
 
 use super::UnreadPartitions;
+use super::aggregate::rollup::RollupPruning;
 use super::aggregate::usage::cpu::required_values;
 use super::group_filters::GroupFilterProbe;
 use super::query::{CorruptionFlag, LeafQuery, TraceIndex, mark_partial_or_fail};
@@ -90,6 +91,7 @@ fn build_query(
     // An erasure would have to start again. It also relies on no derived data.
     if !query.context.is_for_erasure() {
         query.group_filters = GroupFilterProbe::new(group_filters, &query.filter);
+        query.rollup_pruning = RollupPruning::new(engine.rollups().clone(), &query.plan.candidate_filter());
         query.head_reader = engine.register_head_reader(&query.context, head_bytes);
     }
     Ok(query)

@@ -93,15 +93,14 @@ pub use hints::{Hint, HintPin, HintStore};
 pub use maintenance::gauges::EngineStats;
 pub use maintenance::settings::mark_restored;
 pub use memory::block_list::BlockList;
+pub(crate) use memory::block_list::TenantBlocks;
 pub(crate) use memory::readers::HeadReaderGuard;
 pub use memory::view::{HeadBatch, PartitionView, StoreView};
 pub use policy::limits::PendingLimitDetails;
 pub(crate) use policy::merge_plan::BLOCK_ROWS;
 pub use policy::variants::VariantSelector;
 pub use rewrite::{DiscardCursor, DiscardProgress, DiscardStep};
-pub(crate) use rollups::{
-    BuildTicket, Rollup, RollupFile, RollupIndex, RollupNode, RollupStore, RollupTree, RollupTreeKey,
-};
+pub(crate) use rollups::{BuildTicket, Rollup, RollupIndex, RollupNode, RollupStore, RollupTree, RollupTreeKey};
 pub use setup::cache_size::{CacheSize, CacheSizeError};
 pub use setup::config::{StorageConfig, WalSync};
 pub use setup::disk_space::DiskSpace;

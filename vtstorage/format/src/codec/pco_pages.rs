@@ -3,7 +3,7 @@
 use super::{IntKind, PAGE_VALUES, SegmentWriter};
 use pco::data_types::Number;
 use pco::wrapped::FileCompressor;
-use pco::{ChunkConfig, PagingSpec};
+use pco::{ChunkConfig, DeltaSpec, PagingSpec};
 use vtstorage_disk::error::StorageError;
 
 /// The `pco` compression level. Higher levels cost more than they save here.
@@ -68,13 +68,30 @@ fn for_each_pco_page(
     }
 }
 
+/// Returns whether to store values or their differences, by a trial on the page in the middle. `pco` would also consider
+/// its lookback encoding, whose decoder clears 512 KiB for every page. That takes as long as the rest of a scan.
+fn choose_delta<T: Number>(values: &[T]) -> Result<DeltaSpec, StorageError> {
+    let page = values.chunks(PAGE_VALUES).nth(values.len() / PAGE_VALUES / 2);
+    let mut best = (usize::MAX, DeltaSpec::NoOp);
+    if let Some(page) = page {
+        for delta in [DeltaSpec::NoOp, DeltaSpec::TryConsecutive(1)] {
+            let config = config(page.len()).with_delta_spec(delta.clone());
+            let chunk = FileCompressor::default().chunk_compressor(page, &config);
+            let size = chunk.map_err(pco_error)?.page_size_hint(0);
+            if size < best.0 {
+                best = (size, delta);
+            }
+        }
+    }
+    Ok(best.1)
+}
+
 fn compress_pages<T: Number>(values: &[T], mut on_page: impl FnMut(usize, &[u8])) -> Result<Vec<u8>, StorageError> {
     let file = FileCompressor::default();
     let mut meta = Vec::new();
     file.write_header(&mut meta).map_err(pco_error)?;
-    let mut chunk = file
-        .chunk_compressor(values, &config(values.len()))
-        .map_err(pco_error)?;
+    let config = config(values.len()).with_delta_spec(choose_delta(values)?);
+    let mut chunk = file.chunk_compressor(values, &config).map_err(pco_error)?;
     chunk.write_meta(&mut meta).map_err(pco_error)?;
     let mut bytes = Vec::new();
     for (i, n) in chunk.n_per_page().into_iter().enumerate() {

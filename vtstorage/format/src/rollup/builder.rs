@@ -13,8 +13,8 @@ const MAX_CELLS: usize = 400_000;
 /// Approximate memory of a cell's rows and of the references to it.
 const OVERHEAD_BYTES_PER_CELL: usize = 112;
 
-/// Sparse minutes take most of a build's time, only to be omitted. A few blocks show how dense they will be, because
-/// each block has a period of its own.
+/// Sparse intervals take most of a build's time, only to be omitted. A few blocks show how dense those of up to a minute
+/// will be, because each block has a period of its own.
 const ROWS_PER_DENSITY_CHECK: u64 = 1 << 17;
 
 /// The [`interval_start`] and the series of a cell.
@@ -90,7 +90,7 @@ impl<const N: usize> RollupBuilder<N> {
         self.cell(series, start.0).add(start.0, durations, trace);
         self.rows += 1;
         let is_sparse = self.rows.is_multiple_of(ROWS_PER_DENSITY_CHECK)
-            && self.level == 0
+            && self.level <= writer::MINUTES
             && writer::is_too_sparse(self.level, self.rows, self.cells.len());
         if is_sparse || self.cells.len() > self.max_cells {
             self.lengthen_intervals();

@@ -5,7 +5,8 @@ use super::cells::CellsPart;
 use super::series::SeriesTable;
 use super::writer::{self, LevelCells, LevelSource};
 use super::{
-    CellDetail, Cells, Projection, RollupContents, RollupHeader, RollupScope, SectionReader, SeriesKey, interval_start,
+    CellDetail, Cells, Projection, RollupContents, RollupCorrection, RollupHeader, RollupScope, SectionReader,
+    SeriesKey, interval_start,
 };
 use vtstorage_disk::error::StorageError;
 
@@ -22,10 +23,11 @@ pub struct MergeLimits {
     pub level_memory_bytes: usize,
 }
 
-/// Returns the header and the bytes of a rollup with the rows of all `inputs`. It has only the columns and the
-/// lengths of intervals that can be derived from each of them.
+/// Returns the header and the bytes of a rollup with the rows of all `inputs`, after a `correction`. It has only the
+/// columns and the lengths of intervals that can be derived from each of them.
 pub fn merge_rollups<R: SectionReader>(
     inputs: &[(R, &RollupContents)],
+    correction: &RollupCorrection,
     scope: RollupScope,
     limits: MergeLimits,
 ) -> Result<(RollupHeader, Vec<u8>), StorageError> {
@@ -54,9 +56,15 @@ pub fn merge_rollups<R: SectionReader>(
             numbers[projection as usize].push(of_input);
         }
     }
+    let corrected_series = correction.rows().map(|row| series.number(row.series.borrow()));
+    let corrected_series: Vec<u32> = corrected_series.collect::<Result<_, _>>()?;
+    let mut corrected_numbers: [Vec<Option<u32>>; 2] = Default::default();
     // Only now is it known which services are folded.
     for projection in Projection::ALL {
         let projected = series.project(projection).numbers;
+        corrected_numbers[projection as usize] = (corrected_series.iter())
+            .map(|number| projected.get(*number as usize).copied().flatten())
+            .collect();
         for number in numbers[projection as usize].iter_mut().flatten() {
             *number = number.and_then(|number| projected.get(number as usize).copied().flatten());
         }
@@ -64,6 +72,8 @@ pub fn merge_rollups<R: SectionReader>(
     let mut source = MergedLevels {
         inputs,
         numbers,
+        correction,
+        corrected_numbers,
         max_level_bytes: limits.level_memory_bytes,
         scratch: BucketCounts::new(),
     };
@@ -74,6 +84,9 @@ struct MergedLevels<'i, R> {
     inputs: &'i [(R, &'i RollupContents)],
     /// By projection and input, the new number of each series.
     numbers: [Vec<Vec<Option<u32>>>; 2],
+    correction: &'i RollupCorrection,
+    /// By projection, the series of each row of the correction.
+    corrected_numbers: [Vec<Option<u32>>; 2],
     max_level_bytes: usize,
     scratch: BucketCounts,
 }
@@ -115,6 +128,13 @@ impl<R: SectionReader> LevelSource for MergedLevels<'_, R> {
             }
             level.extend(sum);
         }
-        Ok(Some(level))
+        let numbers = &self.corrected_numbers[projection as usize];
+        let columns = (length, detail > CellDetail::Counts);
+        Ok(Some(self.correction.apply(
+            numbers,
+            level,
+            columns,
+            &mut self.scratch,
+        )?))
     }
 }

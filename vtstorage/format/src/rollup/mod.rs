@@ -1,7 +1,7 @@
 //! The format of rollups: counts and duration distributions of the spans, or of the calls, in a set of blocks.
 //!
 //! A rollup has two *projections* of its *series*, with and without their details. Each has *levels* that divide the
-//! same rows into *intervals*, from a day down to a minute. An interval has one *cell* per series that occurs in it.
+//! same rows into *intervals*, from a day down to 15 seconds. An interval has one *cell* per series that occurs in it.
 //!
 //! | Module | Contents |
 //! |---|---|
@@ -9,6 +9,7 @@
 //! | `buckets` | The buckets of the duration histograms |
 //! | `series`, `cells` | The series and the cells in memory |
 //! | `builder`, `merge` | Compute the cells from rows, or from other rollups |
+//! | `correction` | Adds and removes single rows during a merge |
 //! | `writer` | Chooses what to store |
 //! | `section` | The parts of a file, which are read and verified separately |
 //!
@@ -19,6 +20,7 @@ pub mod buckets;
 mod builder;
 mod built_levels;
 mod cells;
+mod correction;
 mod merge;
 mod section;
 mod series;
@@ -29,6 +31,7 @@ mod writer;
 pub use block_sets::{BlockBitmap, BlockKey, VersionSet};
 pub use builder::RollupBuilder;
 pub use cells::{Cells, Measure};
+pub use correction::{OwnedSeriesKey, RollupCorrection, RollupRow};
 pub use merge::{MergeLimits, merge_rollups};
 pub use section::{ByteList, Section, SectionReader, TRAILER_BYTES, encode_header, header_section};
 pub use series::SeriesKey;
@@ -45,7 +48,14 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3Default;
 
 /// Lengths of the intervals at each level, in nanoseconds, shortest first. Each divides the next.
-pub const INTERVAL_NANOS: [u64; 5] = [MINUTE, 5 * MINUTE, 60 * MINUTE, 6 * 60 * MINUTE, 24 * 60 * MINUTE];
+pub const INTERVAL_NANOS: [u64; 6] = [
+    MINUTE / 4,
+    MINUTE,
+    5 * MINUTE,
+    60 * MINUTE,
+    6 * 60 * MINUTE,
+    24 * 60 * MINUTE,
+];
 const MINUTE: u64 = 60_000_000_000;
 
 /// Identifies the interval of a time by the first time that it can contain. `length` is an index into
@@ -169,7 +179,7 @@ pub struct RollupScope {
 pub struct TraceContext {
     /// The blocks that hold other spans of the same traces.
     pub partners: VersionSet,
-    /// Local blocks from this id on did not exist yet.
+    /// The spans of local blocks from this id on are not reflected in the rollup.
     pub first_unseen_block: BlockId,
     /// A hash of the state of the adjacent partitions, if the blocks are close to midnight, and of the counted slots
     /// that were not visible in nearby epochs.
@@ -267,7 +277,8 @@ pub struct MeasureSections {
     pub histograms: Section<ByteList>,
 }
 
-/// Exact statistics of the durations in a cell, in nanoseconds.
+/// Statistics of the durations in a cell, in nanoseconds. They are exact, except that a [`RollupCorrection`] that removes
+/// the shortest or the longest row leaves the bound of a histogram bucket in its place.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DurationSummary {
     pub sum: u128,

@@ -10,7 +10,7 @@ use vtstorage_disk::error::StorageError;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Increase this with any change to the types in a file, or to the meaning of a series key.
-const FORMAT_VERSION: u64 = 8;
+const FORMAT_VERSION: u64 = 9;
 
 /// The trailer consists of the format id and the offset of the header.
 pub const TRAILER_BYTES: usize = 16;
@@ -27,6 +27,17 @@ const MIN_COMPRESSED_KEY_BYTES: usize = 16 << 10;
 /// A rollup file that can be read.
 pub trait SectionReader {
     fn read<T: Serialize + DeserializeOwned>(&self, section: Section<T>) -> Result<T, StorageError>;
+}
+
+/// A file in memory.
+impl SectionReader for Vec<u8> {
+    fn read<T: Serialize + DeserializeOwned>(&self, section: Section<T>) -> Result<T, StorageError> {
+        let from_offset = usize::try_from(section.offset)
+            .ok()
+            .and_then(|offset| self.get(offset..));
+        let bytes = from_offset.and_then(|bytes| bytes.get(..section.length as usize));
+        section.decode(bytes.unwrap_or_default())
+    }
 }
 
 fn format_id() -> u64 {

@@ -5,9 +5,8 @@ mod fuzz_corpus;
 use super::*;
 use common_model::time::UnixNanos;
 use proptest::prelude::*;
-use vtstorage_disk::error::StorageError;
 
-const HOUR: u64 = INTERVAL_NANOS[2];
+const HOUR: u64 = 60 * MINUTE;
 
 proptest! {
     #[test]
@@ -61,24 +60,15 @@ fn scope() -> RollupScope {
     }
 }
 
-struct MemoryFile(Vec<u8>);
-
-impl SectionReader for MemoryFile {
-    fn read<T: Serialize + serde::de::DeserializeOwned>(&self, section: Section<T>) -> Result<T, StorageError> {
-        section.decode(&self.0[section.offset as usize..][..section.length as usize])
-    }
-}
-
 /// Returns the file and the contents that its trailer leads to.
-fn open((_, file): (RollupHeader, Vec<u8>)) -> (MemoryFile, Option<RollupContents>) {
+fn open((_, file): (RollupHeader, Vec<u8>)) -> (Vec<u8>, Option<RollupContents>) {
     let (body, trailer) = file.split_last_chunk().unwrap();
     let section = header_section(*trailer, body.len() as u64).unwrap();
-    let file = MemoryFile(file);
     let contents = file.read(section).unwrap().contents;
     (file, contents)
 }
 
-fn read_level(file: &MemoryFile, level: &RollupLevel) -> Vec<Cells> {
+fn read_level(file: &impl SectionReader, level: &RollupLevel) -> Vec<Cells> {
     let intervals = file.read(level.intervals).unwrap();
     let read = |interval| Cells::read(file, interval, level.detail).unwrap();
     intervals.iter().map(read).collect()
@@ -140,20 +130,20 @@ fn a_small_budget_keeps_counts_and_long_intervals() {
         open(builder.finish(scope(), budget).unwrap())
     };
     let (_, contents) = build(usize::MAX);
-    assert_eq!(contents.unwrap().resolution().durations, [Some(0); 2]);
+    assert_eq!(contents.unwrap().resolution().durations, [Some(1); 2]);
     let (file, contents) = build(30_000);
-    assert!(file.0.len() < 32_000, "{}", file.0.len());
+    assert!(file.len() < 32_000, "{}", file.len());
     let resolution = contents.unwrap().resolution();
     assert!(
-        matches!(resolution.counts, [Some(0 | 1), Some(0 | 1)]),
+        matches!(resolution.counts, [Some(1 | 2), Some(1 | 2)]),
         "{resolution:?}"
     );
-    assert!(matches!(resolution.durations[0], Some(1..)), "{resolution:?}");
+    assert!(matches!(resolution.durations[0], Some(2..)), "{resolution:?}");
     assert!(build(0).1.is_none());
 }
 
 /// Returns the services that are folded, and the number of rows in each projection.
-fn folded_services_and_rows(file: &MemoryFile, contents: &RollupContents) -> (Vec<u8>, [u64; 2]) {
+fn folded_services_and_rows(file: &impl SectionReader, contents: &RollupContents) -> (Vec<u8>, [u64; 2]) {
     let folded = file.read(contents.folded).unwrap();
     let services = folded.iter().map(|key| SeriesKey::decode(key).unwrap().service[0]);
     let rows = Projection::ALL.map(|projection| {
@@ -181,7 +171,7 @@ fn only_the_service_with_the_most_series_is_folded_also_in_a_merge() {
     assert_eq!(folded_services_and_rows(&plain_file, &plain), (vec![], [6, 6]));
 
     let inputs = [(plain_file, &plain), (folded_file, &folded)];
-    let (file, merged) = open(merge_rollups(&inputs, scope(), merge_limits(10)).unwrap());
+    let (file, merged) = open(merge_rollups(&inputs, &RollupCorrection::default(), scope(), merge_limits(10)).unwrap());
     assert_eq!(folded_services_and_rows(&file, &merged.unwrap()), (vec![0], [18, 7]));
     assert!(build(&[1; 11]).1.is_none());
 }
@@ -211,7 +201,15 @@ fn a_merge_lists_a_folded_service_whose_rows_no_input_has_stored() {
     let contents = contents.unwrap();
     assert!(contents.projection(Projection::Services).is_none());
 
-    let (file, merged) = open(merge_rollups(&[(file, &contents)], scope(), merge_limits(10_000)).unwrap());
+    let (file, merged) = open(
+        merge_rollups(
+            &[(file, &contents)],
+            &RollupCorrection::default(),
+            scope(),
+            merge_limits(10_000),
+        )
+        .unwrap(),
+    );
     let folded = file.read(merged.unwrap().folded).unwrap();
     assert_eq!(folded.iter().count(), 2_000);
 }
@@ -222,11 +220,11 @@ fn a_merge_omits_the_levels_that_do_not_fit_into_its_memory() {
     (0..20_000).for_each(|row| add_row(&mut builder, 0, row % 20, HOUR + 1 + row * MINUTE / 100, 5));
     let (file, contents) = open(builder.finish(scope(), usize::MAX).unwrap());
     let contents = contents.unwrap();
-    assert_eq!(contents.resolution().counts, [Some(0); 2]);
+    assert_eq!(contents.resolution().counts, [Some(1); 2]);
     let limits = MergeLimits {
         level_memory_bytes: 20_000,
         ..merge_limits(100)
     };
-    let (_, merged) = open(merge_rollups(&[(file, &contents)], scope(), limits).unwrap());
-    assert_eq!(merged.unwrap().resolution().counts, [Some(0), Some(1)]);
+    let (_, merged) = open(merge_rollups(&[(file, &contents)], &RollupCorrection::default(), scope(), limits).unwrap());
+    assert_eq!(merged.unwrap().resolution().counts, [Some(1), Some(2)]);
 }

@@ -11,13 +11,14 @@ use super::{
 use vtstorage_disk::error::StorageError;
 
 // Indexes into `INTERVAL_NANOS`.
-const MINUTES: usize = 0;
-const FIVE_MINUTES: usize = 1;
-const HOURS: usize = 2;
-const DAYS: usize = 4;
+const SECONDS: usize = 0;
+pub(super) const MINUTES: usize = 1;
+const FIVE_MINUTES: usize = 2;
+const HOURS: usize = 3;
+const DAYS: usize = 5;
 
 /// What to store, most useful per byte first. Each entry includes the longer intervals.
-const PRIORITIES: [(Projection, CellDetail, usize); 16] = [
+const PRIORITIES: [(Projection, CellDetail, usize); 20] = [
     (Services, Counts, FIVE_MINUTES),
     (Operations, Counts, DAYS),
     (Services, Durations, DAYS),
@@ -34,24 +35,33 @@ const PRIORITIES: [(Projection, CellDetail, usize); 16] = [
     (Operations, Durations, MINUTES),
     (Services, Exemplars, MINUTES),
     (Operations, Exemplars, MINUTES),
+    (Services, Counts, SECONDS),
+    (Services, Durations, SECONDS),
+    (Operations, Counts, SECONDS),
+    (Operations, Durations, SECONDS),
 ];
 
 /// Queries of errors need all details and measures. The rest only makes the rollup eligible for higher tiers.
-const ERROR_PRIORITIES: [(Projection, CellDetail, usize); 6] = [
+const ERROR_PRIORITIES: [(Projection, CellDetail, usize); 8] = [
     (Operations, Counts, DAYS),
     (Operations, Durations, DAYS),
     (Services, Counts, DAYS),
     (Services, Durations, DAYS),
     (Operations, Counts, MINUTES),
     (Operations, Durations, MINUTES),
+    (Operations, Counts, SECONDS),
+    (Operations, Durations, SECONDS),
 ];
 
 /// Errors are spread over many other rows, so even sparse cells are faster than a scan. With fewer errors than this,
 /// an interval below an hour would be mostly overhead.
 const MIN_ERRORS_PER_INTERVAL: u64 = 8;
+const MIN_ERRORS_PER_SHORT_INTERVAL: u64 = 64;
 
 /// Intervals below an hour are not stored with fewer rows per cell, because a scan is faster.
 const MIN_ROWS_PER_CELL: u64 = 3;
+/// The same for intervals below a minute, which are worth their space only where a scan of a few minutes is slow.
+const MIN_ROWS_PER_SHORT_CELL: u64 = 32;
 /// A level is stored only if it divides the number of cells of the next shorter one by at least this.
 const MIN_CELL_REDUCTION: usize = 2;
 /// Approximate bytes that an interval adds to the list of its level, for each [`CellDetail`].
@@ -96,9 +106,7 @@ pub(super) fn write(
     scope: RollupScope,
     budget: usize,
 ) -> Result<(RollupHeader, Vec<u8>), StorageError> {
-    // The rollups inside a higher tier have the short intervals.
-    let shortest = if scope.tier == RollupTier::Base { MINUTES } else { HOURS };
-    let mut candidates = find_candidates(source, scope.kind, shortest)?;
+    let mut candidates = find_candidates(source, &scope)?;
     let mut writer = LevelWriter {
         file: Vec::new(),
         budget,
@@ -135,22 +143,34 @@ pub(super) fn is_too_sparse(length: usize, rows: u64, cells: usize) -> bool {
     length < HOURS && rows < cells as u64 * MIN_ROWS_PER_CELL
 }
 
+/// Returns the length of the shortest intervals that may be stored.
+fn shortest_length(scope: &RollupScope, projection: Projection) -> usize {
+    match (scope.tier, scope.kind, projection) {
+        // The rollups inside a higher tier have the short intervals.
+        (RollupTier::Group | RollupTier::Day, ..) => HOURS,
+        // Charts of short ranges, and the ends of a service graph's range, whose scan joins traces.
+        (_, RollupKind::Spans, Services) | (_, RollupKind::Calls | RollupKind::Errors, _) => SECONDS,
+        // These have the most cells, and the shipped dashboards do not use steps below a minute.
+        (_, RollupKind::Spans, Operations) => MINUTES,
+    }
+}
+
 /// Returns the levels of each projection, longest intervals first.
-fn find_candidates(
-    source: &mut impl LevelSource,
-    kind: RollupKind,
-    shortest: usize,
-) -> Result<Vec<Candidate>, StorageError> {
+fn find_candidates(source: &mut impl LevelSource, scope: &RollupScope) -> Result<Vec<Candidate>, StorageError> {
     let mut candidates: Vec<Candidate> = Vec::new();
     for projection in Projection::ALL {
         let mut max_cells = usize::MAX;
-        for length in shortest..INTERVAL_NANOS.len() {
+        for length in shortest_length(scope, projection)..INTERVAL_NANOS.len() {
             let Some(level) = source.cells(projection, length, Counts)? else {
                 continue;
             };
             let cell_count: usize = level.iter().map(|cells| cells.series.len()).sum();
             let row_count: u64 = level.iter().flat_map(|cells| &cells.counts).sum();
-            let is_sparse = match kind {
+            let is_sparse = match scope.kind {
+                RollupKind::Errors if length == SECONDS => {
+                    row_count < level.len() as u64 * MIN_ERRORS_PER_SHORT_INTERVAL
+                }
+                _ if length == SECONDS => row_count < cell_count as u64 * MIN_ROWS_PER_SHORT_CELL,
                 RollupKind::Spans | RollupKind::Calls => is_too_sparse(length, row_count, cell_count),
                 RollupKind::Errors => length < HOURS && row_count < level.len() as u64 * MIN_ERRORS_PER_INTERVAL,
             };

@@ -56,6 +56,14 @@ pub struct CallKey {
     pub key: GroupKey,
 }
 
+impl CallKey {
+    /// Returns a key without buckets.
+    pub fn new(side: CallSide, column: Column) -> Self {
+        let key = GroupKey { column, bucket: None };
+        Self { side, key }
+    }
+}
+
 /// One of the spans of a call.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum CallSide {
@@ -189,10 +197,6 @@ impl ServiceGraphQuery {
             (CallSide::Client, old_http_status),
             (CallSide::Server, Column::Field(SpanField::StatusCode)),
         ];
-        let call_key = |(side, column): (CallSide, Column)| CallKey {
-            side,
-            key: GroupKey { column, bucket: None },
-        };
         let mut functions = Self::summary().functions;
         functions.extend([
             CallFunction::Waits,
@@ -200,7 +204,7 @@ impl ServiceGraphQuery {
             CallFunction::Times(CallSide::Client),
         ]);
         Self {
-            by: keys.map(call_key).into(),
+            by: keys.map(|(side, column)| CallKey::new(side, column)).into(),
             functions,
         }
     }

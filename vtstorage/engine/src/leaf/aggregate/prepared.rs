@@ -8,7 +8,7 @@ use common_plan::query::{AggregateQuery, Column, FunctionKind, GroupKey};
 #[derive(Debug)]
 pub(in crate::leaf) struct PreparedAggregation {
     pub(super) query: AggregateQuery,
-    /// The distinct columns that keys and functions read.
+    /// The distinct columns that keys and functions read, and those that conditions test more than once.
     pub(super) columns: Vec<Column>,
     /// The group keys, each with the index of its column.
     pub(super) keys: Vec<(GroupKey, usize)>,
@@ -45,6 +45,20 @@ impl PreparedAggregation {
                 kind: function.kind.clone(),
                 columns: function.columns.iter().map(&mut column_index).collect(),
                 condition: function.condition.as_ref().map(RowFilter::compile).transpose()?,
+            });
+        }
+        let mut tested = Vec::new();
+        for condition in query
+            .functions
+            .iter()
+            .filter_map(|function| function.condition.as_ref())
+        {
+            condition.for_each_column(&mut |column| {
+                if tested.contains(column) {
+                    column_index(column);
+                } else {
+                    tested.push(column.clone());
+                }
             });
         }
         Ok(Self {

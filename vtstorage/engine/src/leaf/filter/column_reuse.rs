@@ -36,6 +36,13 @@ impl<'c> ColumnReuse<'c> {
         self.requested.contains(column)
     }
 
+    /// Returns a column that was loaded for at least these rows. It is `Some(None)` if no row has a value.
+    pub(super) fn get(&self, column: &Column, rows: &RowSet) -> Option<Option<&LoadedColumn>> {
+        let index = self.requested.iter().position(|requested| requested == column)?;
+        let (loaded_for, loaded) = self.columns.get(index)?.as_ref()?;
+        loaded_for.contains_all(rows).then_some(loaded.as_ref())
+    }
+
     /// Saves a column that was loaded for `rows`. If it is loaded several times, the first load is kept, because it
     /// covers the most rows.
     pub(super) fn save(&mut self, column: &Column, rows: RowSet, loaded: Option<LoadedColumn>) {

@@ -6,7 +6,7 @@ use super::{ColumnReuse, RowFilterNode, select};
 use common_model::ids::TenantId;
 use common_plan::query::{Column, SpanField, trace_sample};
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::rows::{RowSet, RowSource};
+use vtstorage_format::rows::{LoadedColumn, RowSet, RowSource};
 
 /// State of one filter evaluation over one source.
 pub(super) struct RowFilterEvaluator<'a, 'c> {
@@ -85,24 +85,33 @@ impl RowFilterEvaluator<'_, '_> {
             candidates.subtract(&self.source.root_rows(&candidates)?);
             return Ok(candidates);
         }
+        if let Some(loaded) = self.reuse.get(&predicate.column, &candidates) {
+            return Ok(select_loaded(predicate, loaded, candidates));
+        }
         let loaded = self.source.load(&predicate.column, &candidates)?;
         let loaded_for = self.reuse.is_requested(&predicate.column).then(|| candidates.clone());
-        match &loaded {
-            None if predicate.if_absent => {}
-            None => candidates = RowSet::empty(candidates.row_count()),
-            Some(loaded) => {
-                let mut found = select::select(loaded, &predicate.value, &candidates);
-                if predicate.if_absent {
-                    let mut absent = candidates.clone();
-                    absent.subtract(&select::rows_with_value(loaded, candidates.row_count()));
-                    found.union(&absent);
-                }
-                candidates.intersect(&found);
-            }
-        }
+        let matching = select_loaded(predicate, loaded.as_ref(), candidates);
         if let Some(rows) = loaded_for {
             self.reuse.save(&predicate.column, rows, loaded);
         }
-        Ok(candidates)
+        Ok(matching)
     }
+}
+
+/// Returns the `candidates` that match `predicate`, given its column.
+fn select_loaded(predicate: &ColumnPredicate, loaded: Option<&LoadedColumn>, mut candidates: RowSet) -> RowSet {
+    match loaded {
+        None if predicate.if_absent => {}
+        None => candidates = RowSet::empty(candidates.row_count()),
+        Some(loaded) => {
+            let mut found = select::select(loaded, &predicate.value, &candidates);
+            if predicate.if_absent {
+                let mut absent = candidates.clone();
+                absent.subtract(&select::rows_with_value(loaded, candidates.row_count()));
+                found.union(&absent);
+            }
+            candidates.intersect(&found);
+        }
+    }
+    candidates
 }

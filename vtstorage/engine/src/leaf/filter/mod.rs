@@ -146,10 +146,20 @@ impl RowFilter {
         tenant: TenantId,
         candidates: RowSet,
     ) -> Result<RowSet, StorageError> {
+        self.filter_candidates_with_reuse(source, tenant, candidates, &mut ColumnReuse::new(&[]))
+    }
+
+    /// Like [`Self::filter_candidates`], with the columns in `reuse`. It saves those that it loads there.
+    pub fn filter_candidates_with_reuse(
+        &self,
+        source: &mut dyn RowSource,
+        tenant: TenantId,
+        candidates: RowSet,
+        reuse: &mut ColumnReuse<'_>,
+    ) -> Result<RowSet, StorageError> {
         if !self.may_match(source, &[])? {
             return Ok(RowSet::empty(candidates.row_count()));
         }
-        let reuse = &mut ColumnReuse::new(&[]);
         let mut eval = RowFilterEvaluator { source, tenant, reuse };
         self.conjuncts
             .iter()

@@ -138,7 +138,7 @@ fn look_up(
         partitions.len().saturating_sub(MIN_PARTITIONS) * traces.len(),
         Ordering::Relaxed,
     );
-    match partitions.into_iter().reduce(hull) {
+    match partitions.into_iter().reduce(TimeRange::hull) {
         Some(starts) => TraceWindow::new(starts).look_up(query, traces),
         None => Ok(Vec::new()),
     }
@@ -148,12 +148,8 @@ fn look_up(
 fn stored_starts(query: &LeafQuery) -> impl DoubleEndedIterator<Item = TimeRange> {
     query.view.partitions().filter_map(|partition| {
         let totals = partition.blocks.of_tenant(query.tenant()).iter();
-        totals.map(|total| total.starts).reduce(hull)
+        totals.map(|total| total.starts).reduce(TimeRange::hull)
     })
-}
-
-fn hull(first: TimeRange, second: TimeRange) -> TimeRange {
-    TimeRange::new(first.start.min(second.start), first.end.max(second.end))
 }
 
 /// Adds a caveat if conditions miss the cold part of a trace. A plain list shows by itself that a root is missing.

@@ -27,7 +27,8 @@ pub struct RollupConfig {
     #[arg(long = "rollups.maxSeries", default_value_t = 20_000)]
     pub rollups_max_series: usize,
 
-    /// A tenant's partition gets rollups once this node stores this many of its spans. Smaller ones are fast to read
+    /// A tenant's partition gets rollups once this node stores this many of its spans, counting at least 1,000 for each
+    /// block that has any. Smaller ones are fast to read
     #[arg(long = "rollups.minSpans", default_value_t = 100_000)]
     pub rollups_min_spans: u64,
 

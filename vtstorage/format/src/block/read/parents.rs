@@ -24,6 +24,17 @@ impl BlockRows<'_> {
         relations::tenant_traces(self.block, &mut self.pages, tenant)
     }
 
+    /// Like [`Self::traces`], without the rows.
+    pub fn trace_ids(&mut self, tenant: TenantId) -> Result<Vec<TraceId>, StorageError> {
+        let header = self.header();
+        let Some(tenant) = header.tenants.iter().find(|found| found.tenant == tenant.0) else {
+            return Ok(Vec::new());
+        };
+        let traces = tenant.first_trace..tenant.first_trace + tenant.traces;
+        let bytes = self.pages().read_fixed(&header.columns.trace.trace_id, traces)?;
+        Ok(bytes.as_chunks::<16>().0.iter().map(|id| TraceId(*id)).collect())
+    }
+
     /// Returns the traces that a range of rows belongs to, in order.
     pub fn traces_in(&mut self, rows: Range<u32>) -> Result<Vec<TraceRows>, StorageError> {
         if rows.is_empty() {

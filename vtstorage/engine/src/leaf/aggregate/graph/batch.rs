@@ -1,26 +1,24 @@
-//! Finds the calls of sources that have partners, one batch at a time. The sources whose calls a batch computes are its
-//! *targets*.
+//! Finds the calls of some sources, its *targets*, once the fragments of their traces are known.
 //!
-//! A batch numbers the traces relevant to its targets in hash order, and finds their fragments in the directories of
-//! the targets and their partners. The split traces are then loaded and joined in as many steps as the query's free
-//! memory requires. Memory usage therefore depends neither on the time range nor on how many blocks a trace is spread
-//! over. A single trace that does not fit is joined within each target, if the plan has a trace limit. The build of
-//! a rollup reports the targets of such a trace instead.
+//! The split traces are loaded and joined in as many steps as the query's free memory requires. Memory usage therefore
+//! depends neither on the time range nor on how many blocks a trace is spread over. A single trace that does not fit is
+//! joined within each target, if the plan has a trace limit. For a rollup, its targets are reported instead.
 
-use super::directory::{SortedHashes, TraceDirectory};
-use super::fragments::{LoadedFragments, TraceFragment};
+use super::cache::{self, CachedCalls};
+use super::fragments::LoadedFragments;
 use super::join::FragmentJoin;
-use super::partners::{SourceId, fitting_prefix_len};
 use super::values::ValueInterner;
-use super::{MEMORY_PURPOSE, RunningGraphQuery, SourceCalls, local, map_in_parallel};
+use super::{CallSink, MEMORY_PURPOSE, RunningGraphQuery, SourceCalls, local, map_in_parallel};
+use crate::leaf::fragments::{FragmentSearch, TraceFragment, TraceHashes, fitting_prefix_len};
+use common_model::date::Date;
 use common_model::ids::TraceId;
 use common_model::invariant::DebugUnwrap;
-use common_plan::contract::QueryContext;
 use parking_lot::Mutex;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::{BlockId, StoredBlock};
 use vtstorage_format::rows::RowSet;
 
 /// A step uses at most this many bytes, and at most a third of the query's free memory, because other plans of the
@@ -28,122 +26,101 @@ use vtstorage_format::rows::RowSet;
 const MAX_STEP_BYTES: usize = 192 << 20;
 const FREE_MEMORY_DIVISOR: usize = 3;
 
-/// The targets of a batch fill this percentage of a step. The rest is left for the fragments in other partners.
-const TARGET_PERCENT: usize = 70;
-
-/// Approximate size of one target trace in the tables of a batch, in bytes.
-const TRACE_BYTES: usize = 32;
-
-/// Adds the calls of `sources`, which must be ordered by time, to the total.
-pub(super) fn add_calls(graph: &Arc<RunningGraphQuery>, mut sources: &[SourceId]) -> Result<(), StorageError> {
-    while !sources.is_empty() {
-        let rows = sources.iter().map(|source| match graph.partners.block(*source) {
-            Some(block) => block.summary.rows as usize,
-            None => graph.query.heads().map(|head| head.batch.rows.len()).sum(),
-        });
-        let (targets, rest) = sources.split_at(fitting_prefix_len(rows, spans_per_step(graph) * TARGET_PERCENT / 100));
-        sources = rest;
-        Arc::new(JoinBatch::plan(graph, targets)?).run()?;
-    }
-    Ok(())
-}
-
 fn spans_per_step(graph: &RunningGraphQuery) -> usize {
     let context = &graph.query.context;
     let free = context.memory_limit().saturating_sub(context.memory_used());
     (free / FREE_MEMORY_DIVISOR).min(MAX_STEP_BYTES) / LoadedFragments::bytes_per_span(&graph.graph_query)
 }
 
-/// A target, or a partner of one.
-struct BatchSource {
-    id: SourceId,
-    /// The source's fragments of the batch's traces, ordered by trace.
-    fragments: Vec<TraceFragment>,
+/// A block, or all heads together, with spans of the batch's traces.
+pub(super) struct BatchSource {
+    /// `None` for the heads.
+    pub(super) block: Option<Arc<StoredBlock>>,
+    /// Ordered by trace.
+    pub(super) fragments: Vec<TraceFragment>,
+    pub(super) is_target: bool,
     /// For a target block, the rows whose calls are counted.
-    matching: Option<RowSet>,
+    pub(super) matching: Option<RowSet>,
+    /// For a target block, the key under which its calls are cached.
+    cache_key: Option<u128>,
 }
 
-struct JoinBatch {
+impl BatchSource {
+    /// Returns the sources in which a search has found fragments. None of them is a target yet.
+    pub(super) fn all(search: &FragmentSearch) -> Vec<Self> {
+        let blocks = (search.blocks.values()).map(|found| (Some(found.block.clone()), &found.fragments));
+        let sources = blocks.chain([(None, &search.in_heads)]);
+        let with_fragments = sources.filter(|(_, fragments)| !fragments.is_empty());
+        let to_source = |(block, fragments): (_, &Vec<TraceFragment>)| Self {
+            block,
+            fragments: fragments.clone(),
+            is_target: false,
+            matching: None,
+            cache_key: None,
+        };
+        with_fragments.map(to_source).collect()
+    }
+
+    /// Returns `None` for the heads.
+    pub(super) fn key(&self) -> Option<(Date, BlockId)> {
+        self.block.as_ref().map(|block| (block.day, block.id))
+    }
+
+    /// Returns the fragments of a target whose calls may be counted.
+    fn counted_fragments(&self) -> impl Iterator<Item = &TraceFragment> {
+        let is_counted = |fragment: &&TraceFragment| {
+            let matching = self.matching.as_ref();
+            self.is_target && matching.is_none_or(|matching| matching.contains_any(&fragment.spans))
+        };
+        self.fragments.iter().filter(is_counted)
+    }
+}
+
+pub(super) struct JoinBatch {
     graph: Arc<RunningGraphQuery>,
-    /// The targets, followed by their partners.
+    /// The targets, followed by the other sources.
     sources: Vec<BatchSource>,
     target_count: usize,
-    /// The hashes of the batch's traces. The position of a hash is the number of its trace.
-    traces: Arc<SortedHashes>,
-    /// For each trace, the number of spans to join, or 0 if the trace is complete within one block.
+    traces: Arc<TraceHashes>,
+    /// For each trace, the number of spans to join. It is 0 if the trace is complete within one block, or not needed.
     split_spans: Vec<u32>,
     /// False once a block could not be read.
-    is_complete: Arc<AtomicBool>,
-    /// Holds the memory reservation for the tables above.
-    _memory: QueryContext,
+    is_complete: AtomicBool,
 }
 
 impl JoinBatch {
-    fn plan(graph: &Arc<RunningGraphQuery>, targets: &[SourceId]) -> Result<Self, StorageError> {
-        let memory = graph.query.context.scoped();
-        let is_complete = Arc::new(AtomicBool::new(true));
-        let shared = graph.clone();
-        let selections = map_in_parallel(&graph.query, targets.to_vec(), move |target| {
-            select_in_target(&shared, target)
-        })?;
-
-        let mut hashes = Vec::new();
-        let mut sources = Vec::new();
-        let mut partners = Vec::new();
-        for (target, selection) in targets.iter().zip(selections) {
-            is_complete.fetch_and(selection.is_some(), Ordering::Relaxed);
-            let selection = selection.unwrap_or_default();
-            if !selection.hashes.is_empty() {
-                partners.extend(graph.partners.partners_of(*target));
+    /// Passes the calls of the targets among `sources` to the query's sink.
+    pub(super) fn run(
+        graph: &Arc<RunningGraphQuery>,
+        search: &FragmentSearch,
+        mut sources: Vec<BatchSource>,
+    ) -> Result<(), StorageError> {
+        match &graph.sink {
+            CallSink::Totals(_) => add_cached_calls(graph, &mut sources, search.traces.len())?,
+            CallSink::Rollup { partners, .. } => {
+                let blocks = sources.iter().filter_map(|source| source.block.clone());
+                (partners.lock()).extend(blocks.map(|block| ((block.day, block.id), block)));
             }
-            hashes.extend(selection.hashes);
-            sources.push((*target, selection.matching));
+            CallSink::Rows(_) => {}
         }
-        partners.retain(|partner| !targets.contains(partner));
-        partners.sort_unstable();
-        partners.dedup();
-        sources.extend(partners.into_iter().map(|partner| (partner, None)));
-        // The stable sort merges the sorted runs of the targets.
-        hashes.sort();
-        hashes.dedup();
-        hashes.shrink_to_fit();
-        memory.reserve(hashes.len() * TRACE_BYTES, MEMORY_PURPOSE)?;
-        let traces = Arc::new(SortedHashes::new(hashes));
-
-        let sources = map_in_parallel(&graph.query, sources, {
-            let graph = graph.clone();
-            let traces = traces.clone();
-            let memory = memory.clone();
-            let is_complete = is_complete.clone();
-            move |(id, matching)| {
-                let fragments = find_fragments(&graph, id, &traces)?;
-                is_complete.fetch_and(fragments.is_some(), Ordering::Relaxed);
-                let fragments = fragments.unwrap_or_default();
-                memory.reserve(fragments.capacity() * size_of::<TraceFragment>(), MEMORY_PURPOSE)?;
-                Ok(BatchSource {
-                    id,
-                    fragments,
-                    matching,
-                })
-            }
-        })?;
-        Ok(Self {
+        sources.sort_by_key(|source| !source.is_target);
+        let batch = Self {
             graph: graph.clone(),
-            split_spans: count_split_spans(&sources, traces.len()),
+            split_spans: count_split_spans(&sources, search.traces.len()),
+            target_count: sources.partition_point(|source| source.is_target),
             sources,
-            target_count: targets.len(),
-            traces,
-            is_complete,
-            _memory: memory,
-        })
+            traces: search.traces.clone(),
+            is_complete: search.is_complete.into(),
+        };
+        Arc::new(batch).add_calls()
     }
 
-    fn run(self: Arc<Self>) -> Result<(), StorageError> {
+    fn add_calls(self: Arc<Self>) -> Result<(), StorageError> {
         let graph = &self.graph;
         let shared = self.clone();
         let targets = (0..self.target_count).collect();
         let calls = map_in_parallel(&graph.query, targets, move |target| {
-            shared.local_calls(target).map(Mutex::new)
+            shared.local_calls(&shared.sources[target]).map(Mutex::new)
         })?;
         let calls = Arc::new(calls);
 
@@ -159,7 +136,10 @@ impl JoinBatch {
         for (target, calls) in self.sources.iter().zip(calls.iter()) {
             let mut calls = std::mem::replace(&mut *calls.lock(), graph.new_source_calls());
             calls.is_complete &= is_complete;
-            graph.finish_source(graph.partners.block(target.id), calls)?;
+            if let (Some(block), Some(key), true) = (&target.block, target.cache_key, calls.is_complete) {
+                cache::store_calls(block, key, calls.groups.groups(), calls.max_weight);
+            }
+            graph.finish_source(target.block.as_deref(), calls)?;
         }
         Ok(())
     }
@@ -170,25 +150,29 @@ impl JoinBatch {
     }
 
     /// Returns the calls of a target's traces that are not split.
-    fn local_calls(&self, target: usize) -> Result<SourceCalls, StorageError> {
+    fn local_calls(&self, target: &BatchSource) -> Result<SourceCalls, StorageError> {
         let graph = &self.graph;
+        let query = &graph.query;
         let mut calls = graph.new_source_calls();
-        if let Some(target) = self.sources.get(target)
-            && let Some(block) = graph.partners.block(target.id)
-            && let Some(matching) = &target.matching
-        {
-            let mut local = RowSet::empty(matching.row_count());
-            for fragment in target.fragments.iter().filter(|fragment| !self.is_split(fragment)) {
-                local.insert_range(fragment.spans.clone());
+        let (Some(block), Some(matching)) = (&target.block, &target.matching) else {
+            for head in query.candidate_heads() {
+                query.record_rows_scanned(&query.head_rows(head)?);
             }
-            local.intersect(matching);
-            if !local.is_empty() {
-                calls.is_complete = graph.query.read_unrestricted_block(block, |rows| {
-                    local::add_calls(graph, block, rows, &local, &mut calls)?;
-                    Ok(true)
-                })?;
-            }
+            return Ok(calls);
+        };
+        let mut local = RowSet::empty(matching.row_count());
+        for fragment in target.fragments.iter().filter(|fragment| !self.is_split(fragment)) {
+            local.insert_range(fragment.spans.clone());
         }
+        local.intersect(matching);
+        calls.is_complete = query.read_block(block, |rows| {
+            query.record_block_scanned();
+            query.record_rows_scanned(rows);
+            if !local.is_empty() {
+                local::add_calls(graph, block, rows, &local, &mut calls)?;
+            }
+            Ok(true)
+        })?;
         Ok(calls)
     }
 
@@ -201,7 +185,7 @@ impl JoinBatch {
         }
         let traces = traces.start as u32..traces.end as u32;
         if traces.len() == 1 && self.is_too_large(spans) {
-            if self.graph.rollup.is_some() {
+            if self.graph.is_for_rollup() {
                 self.report_huge_trace(&traces);
                 return Ok(());
             }
@@ -215,17 +199,17 @@ impl JoinBatch {
     fn is_too_large(&self, spans: usize) -> bool {
         let context = &self.graph.query.context;
         let bytes = spans * LoadedFragments::bytes_per_span(&self.graph.graph_query);
-        let has_fallback = context.trace_limit().is_some() || self.graph.rollup.is_some();
+        let has_fallback = context.trace_limit().is_some() || self.graph.is_for_rollup();
         has_fallback && bytes > context.memory_limit() / 2
     }
 
     /// Records the target blocks that have spans of one trace, whose calls are left out.
     fn report_huge_trace(&self, trace: &Range<u32>) {
         for target in self.sources.iter().take(self.target_count) {
-            if let Some(block) = self.graph.partners.block(target.id)
+            if let Some(block) = &target.block
                 && !TraceFragment::within(&target.fragments, trace).is_empty()
             {
-                self.graph.huge_trace_blocks.lock().insert(block.location);
+                self.graph.incomplete_blocks.lock().insert(block.location);
             }
         }
     }
@@ -245,7 +229,7 @@ impl JoinBatch {
             // Cached calls would also be used by queries that need exact ones, and would come without the warning.
             target_calls.lock().is_complete = false;
             if trace_id.is_none() {
-                trace_id = self.trace_id(target.id, fragment)?;
+                trace_id = self.trace_id(target, fragment)?;
             }
             if !self.is_too_large(fragment.spans.len()) {
                 self.join_sources(trace.clone(), index..index + 1, fragment.spans.len(), calls)?;
@@ -259,11 +243,11 @@ impl JoinBatch {
     }
 
     /// Returns the id of a fragment's trace, or `None` if its source cannot be read.
-    fn trace_id(&self, source: SourceId, fragment: &TraceFragment) -> Result<Option<TraceId>, StorageError> {
+    fn trace_id(&self, source: &BatchSource, fragment: &TraceFragment) -> Result<Option<TraceId>, StorageError> {
         let query = &self.graph.query;
-        let Some(block) = self.graph.partners.block(source) else {
+        let Some(block) = &source.block else {
             let mut rows = query.heads().flat_map(|head| &head.batch.rows);
-            let row = rows.find(|row| self.traces.positions(row.hash).next() == Some(fragment.trace as usize));
+            let row = rows.find(|row| self.traces.number(row.hash) == Some(fragment.trace));
             return Ok(row.map(|row| row.trace_id));
         };
         query.read_unrestricted_block(block, |rows| {
@@ -298,7 +282,7 @@ impl JoinBatch {
                 let mut loaded = if included.contains(&source) {
                     batch.load(source, &traces, with_versions)?
                 } else {
-                    LoadedFragments::new(&batch.graph.graph_query, with_versions)
+                    LoadedFragments::new(&batch.graph, with_versions)
                 };
                 let codes = values.lock().merge(&loaded.spans.values);
                 loaded.recode(&codes);
@@ -321,7 +305,7 @@ impl JoinBatch {
         let graph = &self.graph;
         let mut epochs = Vec::new();
         for source in &self.sources {
-            match graph.partners.block(source.id) {
+            match &source.block {
                 Some(block) => epochs.push(block.epoch()),
                 None => epochs.extend(graph.query.heads().map(|head| head.batch.epoch)),
             }
@@ -332,16 +316,14 @@ impl JoinBatch {
 
     fn load(&self, source: usize, traces: &Range<u32>, with_versions: bool) -> Result<LoadedFragments, StorageError> {
         let graph = &self.graph;
-        let mut loaded = LoadedFragments::new(&graph.graph_query, with_versions);
+        let mut loaded = LoadedFragments::new(graph, with_versions);
         let is_target = source < self.target_count;
         let Some(source) = self.sources.get(source) else {
             return Ok(loaded);
         };
-        let Some(block) = graph.partners.block(source.id) else {
-            let trace_number = |hash| {
-                let number = self.traces.positions(hash).next()? as u32;
-                traces.contains(&number).then_some(number)
-            };
+        let Some(block) = &source.block else {
+            let is_joined = |trace: &u32| traces.contains(trace) && self.split_spans[*trace as usize] > 0;
+            let trace_number = |hash| self.traces.number(hash).filter(is_joined);
             loaded.add_heads(&graph.query, trace_number, is_target)?;
             return Ok(loaded);
         };
@@ -350,73 +332,44 @@ impl JoinBatch {
         if fragments.is_empty() {
             return Ok(loaded);
         }
-        // A block without rows in the extent also returns `None`. The calls are then not cached, which is harmless.
         let loaded = graph.query.read_block(block, |rows| {
             loaded.add_block(&graph.query, rows, block.epoch(), &fragments, source.matching.as_ref())?;
             Ok(Some(loaded))
         })?;
         self.is_complete.fetch_and(loaded.is_some(), Ordering::Relaxed);
-        Ok(loaded.unwrap_or_else(|| LoadedFragments::new(&graph.graph_query, with_versions)))
+        Ok(loaded.unwrap_or_else(|| LoadedFragments::new(graph, with_versions)))
     }
 }
 
-/// The part of a target that is relevant to the query.
-#[derive(Default)]
-struct TargetSelection {
-    /// The matching rows. `None` for the heads, and for a block without matching rows.
-    matching: Option<RowSet>,
-    /// The hashes of the traces that may have matching calls, in ascending order.
-    hashes: Vec<u64>,
-}
-
-/// Applies the query's filter to a target. Returns `None` if the target cannot be read.
-fn select_in_target(graph: &RunningGraphQuery, target: SourceId) -> Result<Option<TargetSelection>, StorageError> {
-    let query = &graph.query;
-    let Some(block) = graph.partners.block(target) else {
-        for head in query.candidate_heads() {
-            query.record_rows_scanned(&query.head_rows(head)?);
-        }
-        return Ok(Some(TargetSelection {
-            matching: None,
-            hashes: graph.heads.hashes().to_vec(),
-        }));
-    };
-    let matching = query.read_block(block, |rows| local::matching_rows(graph, block, rows).map(Some))?;
-    let matching = match matching {
-        None => return Ok(None),
-        Some(None) => return Ok(Some(TargetSelection::default())),
-        Some(Some(matching)) => matching,
-    };
-    Ok(
-        TraceDirectory::from_block(query, block)?.map(|directory| TargetSelection {
-            hashes: directory.hashes_with(&matching),
-            matching: Some(matching),
-        }),
-    )
-}
-
-/// Returns a source's fragments of `traces`, or `None` if the source cannot be read.
-fn find_fragments(
+/// Adds the calls of the targets that are cached, which then cease to be targets. Sets the cache keys of the others.
+fn add_cached_calls(
     graph: &RunningGraphQuery,
-    source: SourceId,
-    traces: &SortedHashes,
-) -> Result<Option<Vec<TraceFragment>>, StorageError> {
-    if traces.len() == 0 {
-        return Ok(Some(Vec::new()));
+    sources: &mut [BatchSource],
+    trace_count: usize,
+) -> Result<(), StorageError> {
+    // For each trace, the fingerprint of its blocks. `None` if it is in the heads, which change with every write.
+    let mut fingerprints = vec![Some(0u64); trace_count];
+    for source in sources.iter() {
+        let of_source = (source.block.as_ref()).map(|block| cache::fingerprint(&graph.query, block));
+        for fragment in &source.fragments {
+            let sum = &mut fingerprints[fragment.trace as usize];
+            *sum = sum.zip(of_source).map(|(sum, added)| sum.wrapping_add(added));
+        }
     }
-    let directory = match graph.partners.block(source) {
-        Some(block) => TraceDirectory::from_block(&graph.query, block)?,
-        None => Some(graph.heads.clone()),
-    };
-    Ok(directory.map(|directory| {
-        let fragments = directory.hashes().iter().enumerate().filter_map(|(entry, hash)| {
-            Some(TraceFragment {
-                trace: traces.positions(*hash).next()? as u32,
-                spans: directory.rows(entry),
-            })
-        });
-        fragments.collect()
-    }))
+    for target in sources.iter_mut().filter(|source| source.is_target) {
+        let add = |sum: u64, fragment: &TraceFragment| Some(sum.wrapping_add(fingerprints[fragment.trace as usize]?));
+        let inputs = target.counted_fragments().try_fold(0, add);
+        let (Some(block), Some(inputs)) = (&target.block, inputs) else {
+            continue;
+        };
+        target.cache_key = graph.cache_key(block, inputs);
+        if let Some(cached) = target.cache_key.and_then(|key| block.cached::<CachedCalls>(key)) {
+            graph.finish_source(Some(block), SourceCalls::from_cache(&cached, &graph.graph_query))?;
+            target.is_target = false;
+            target.matching = None;
+        }
+    }
+    Ok(())
 }
 
 /// Computes [`JoinBatch::split_spans`]. Rows in heads are not ordered by trace, so their traces always count as split.
@@ -424,14 +377,16 @@ fn count_split_spans(sources: &[BatchSource], trace_count: usize) -> Vec<u32> {
     let mut totals = vec![(0u32, false); trace_count];
     for source in sources {
         for fragment in &source.fragments {
-            if let Some((spans, is_split)) = totals.get_mut(fragment.trace as usize) {
-                *is_split |= *spans > 0 || source.id == SourceId::HEADS;
-                *spans = spans.saturating_add(fragment.spans.len() as u32);
-            }
+            let (spans, is_split) = &mut totals[fragment.trace as usize];
+            *is_split |= *spans > 0 || source.block.is_none();
+            *spans = spans.saturating_add(fragment.spans.len() as u32);
         }
     }
-    let totals = totals.into_iter();
-    totals
-        .map(|(spans, is_split)| if is_split { spans } else { 0 })
-        .collect()
+    let mut split_spans = vec![0; trace_count];
+    for fragment in sources.iter().flat_map(BatchSource::counted_fragments) {
+        if let (spans, true) = totals[fragment.trace as usize] {
+            split_spans[fragment.trace as usize] = spans;
+        }
+    }
+    split_spans
 }

@@ -1,7 +1,6 @@
 //! Builds the keys under which results are cached with a block. Blocks are immutable and their ids are never reused, so
 //! a key that covers all other inputs needs no invalidation: a stale entry is never looked up again.
 
-use super::partners::PartnerGraph;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::weights::RowWeight;
 use common_plan::query::AggregateGroups;
@@ -19,10 +18,8 @@ const MAX_CACHED_BYTES: usize = 256 << 10;
 /// The kinds of values that are cached with a block.
 #[derive(Hash)]
 pub(super) enum CachedValueKind {
-    Directory,
-    Neighbors,
     Calls,
-    TraceIds,
+    RootlessTraces,
 }
 
 /// Returns the cache key of a value that depends on `inputs` and on the query's tenant.
@@ -31,10 +28,10 @@ pub(super) fn key(query: &LeafQuery, kind: CachedValueKind, inputs: impl Hash) -
 }
 
 /// Identifies the rows of a block that a query sees. The fingerprint of a set of blocks is the wrapping sum of theirs.
-pub(super) fn fingerprint(query: &LeafQuery, block: &StoredBlock) -> u128 {
+pub(super) fn fingerprint(query: &LeafQuery, block: &StoredBlock) -> u64 {
     // The set of superseded rows only grows, so the row count identifies it.
     let current_rows = query.view.current_rows_of_block(block).map(|rows| rows.count());
-    digest((block.day, block.id, current_rows, query.slots_at(block.epoch())))
+    digest((block.day, block.id, current_rows, query.slots_at(block.epoch()))) as u64
 }
 
 fn digest(value: impl Hash) -> u128 {
@@ -60,28 +57,18 @@ impl CallCacheKeys {
         })
     }
 
-    /// Returns the key of a block's calls, or `None` if they depend on the heads, which change with every write.
+    /// Returns the key of a block's calls. `sources` is the fingerprint of the blocks of each of its traces.
     pub(super) fn key_for_block(
         &self,
         query: &LeafQuery,
         block: &StoredBlock,
-        partners: &PartnerGraph,
+        sources: u64,
         hidden_rows: Option<&RowSet>,
-    ) -> Option<u128> {
-        let mut sources = fingerprint(query, block);
-        for partner in partners
-            .source_id(block)
-            .map_or(&[][..], |source| partners.partners_of(source))
-        {
-            sources = sources.wrapping_add(fingerprint(query, partners.block(*partner)?));
-        }
+    ) -> u128 {
         let first = query.plan.range.start.0.max(block.summary.min_start);
         let last = query.plan.range.end.0.min(block.summary.max_start);
-        Some(key(
-            query,
-            CachedValueKind::Calls,
-            (self.plan_hash, first, last, sources, hidden_rows.map(RowSet::words)),
-        ))
+        let inputs = (self.plan_hash, first, last, sources, hidden_rows.map(RowSet::words));
+        key(query, CachedValueKind::Calls, inputs)
     }
 }
 

@@ -1,11 +1,11 @@
 //! Groups calls by key and adds them to the aggregate states of their groups.
 
-use super::spans::{GraphSpanList, SpanCallStats};
+use super::spans::{GraphSpanList, RollupCodes, SpanCallStats};
 use super::values::{MISSING_CODE, UNKNOWN_CALLER_CODE, ValueInterner};
-use super::{RunningGraphQuery, SourceCalls};
+use super::{CallSink, RunningGraphQuery, SourceCalls};
 use crate::leaf::aggregate::accumulator::GroupAccumulator;
 use crate::leaf::aggregate::grouping::RowGrouping;
-use crate::leaf::aggregate::rollup::{CallRollupBuilder, CallSeries};
+use crate::leaf::aggregate::rollup::{CallRollupBuilder, CallSeries, call_durations};
 use crate::leaf::weights::{self, MAX_DISTINCT_WEIGHTS, RowWeight};
 use common_model::span::sampling::SamplingSigns;
 use common_model::time::UnixNanos;
@@ -15,15 +15,13 @@ use common_plan::query::graph::{
 };
 use common_plan::query::states::StateMut;
 use hashbrown::HashMap;
-use hashbrown::hash_map::Entry;
-use parking_lot::Mutex;
 use vtstorage_disk::error::StorageError;
+use vtstorage_format::rollup::{OwnedSeriesKey, RollupRow};
 
 /// Collects the calls between a set of spans.
 pub(super) struct CallCollector<'s> {
     graph_query: &'s ServiceGraphQuery,
-    /// If set, it receives the calls instead of the groups.
-    rollup: Option<&'s Mutex<CallRollupBuilder>>,
+    sink: &'s CallSink,
     /// The values that the codes in the spans refer to.
     values: &'s ValueInterner,
     /// Maps the codes of a key's components to the group number.
@@ -34,11 +32,17 @@ pub(super) struct CallCollector<'s> {
     weighted: Vec<(GroupedCall, RowWeight)>,
     /// The signs of the other calls.
     unweighted_signs: SamplingSigns,
-    /// The calls for `rollup`, with their series and start times.
-    for_rollup: Vec<(GroupedCall, CallSeries, UnixNanos)>,
+    /// Maps what the calls of a series share to its index in `rollup_series`.
+    series_indexes: HashMap<CodedSeries, u32>,
+    rollup_series: Vec<CodedSeries>,
+    /// The calls for a rollup: the index of the series, the start time and the durations of each.
+    for_rollup: Vec<(u32, UnixNanos, [u64; 3])>,
     /// Scratch buffer for the current key.
     key_buffer: Vec<u32>,
 }
+
+/// The group number and the other properties of the calls in one series of a rollup.
+type CodedSeries = (u32, CallSeries, RollupCodes);
 
 #[derive(Clone, Copy)]
 struct GroupedCall {
@@ -50,13 +54,15 @@ impl<'s> CallCollector<'s> {
     pub(super) fn new(graph: &'s RunningGraphQuery, values: &'s ValueInterner) -> Self {
         Self {
             graph_query: &graph.graph_query,
-            rollup: graph.rollup.as_ref(),
+            sink: &graph.sink,
             values,
             groups: HashMap::new(),
             keys: KeyList::default(),
             calls: Vec::new(),
             weighted: Vec::new(),
             unweighted_signs: SamplingSigns::NONE,
+            series_indexes: HashMap::new(),
+            rollup_series: Vec::new(),
             for_rollup: Vec::new(),
             key_buffer: Vec::new(),
         }
@@ -112,11 +118,19 @@ impl<'s> CallCollector<'s> {
                 has_server_span: server_stats.is_some(),
             },
         };
-        if self.rollup.is_some() {
+        let rollup_codes = |(spans, span): (&GraphSpanList, usize)| spans.rollup_codes.as_ref()?.get(span).copied();
+        if let Some(codes) = server.or(client).and_then(rollup_codes) {
             let is_to_address = call.connection == ConnectionType::ToOutside
                 && node(client).is_some_and(|client| client.peer_is_address);
             let series = CallSeries::new(&grouped.measurement, is_to_address, call_stats.weight);
-            self.for_rollup.push((grouped, series, call_stats.start));
+            let index = *self
+                .series_indexes
+                .entry((group, series, codes))
+                .or_insert_with_key(|series| {
+                    self.rollup_series.push(*series);
+                    self.rollup_series.len() as u32 - 1
+                });
+            (self.for_rollup).push((index, call_stats.start, call_durations(&grouped.measurement)));
         } else if call_stats.weight.total() == 1 {
             self.unweighted_signs |= call_stats.weight.signs;
             self.calls.push(grouped);
@@ -146,8 +160,10 @@ impl<'s> CallCollector<'s> {
 
     /// Adds the calls to the states of their groups.
     pub(super) fn add_to(self, target: &mut SourceCalls) -> Result<(), StorageError> {
-        if let Some(rollup) = self.rollup {
-            return self.add_to_rollup(&mut rollup.lock());
+        match self.sink {
+            CallSink::Totals(_) => {}
+            CallSink::Rollup { builder, .. } => return self.add_to_rollup(&mut builder.lock()),
+            CallSink::Rows(_) => return self.add_rows(&mut target.rows),
         }
         let call_weights = self.weighted.iter().map(|(_, weight)| *weight);
         target.max_weight = call_weights.fold(target.max_weight, RowWeight::max_by_cause);
@@ -162,14 +178,38 @@ impl<'s> CallCollector<'s> {
         Ok(())
     }
 
+    /// Returns, for each of `rollup_series`, the keys under which a rollup counts its calls.
+    fn series_keys(&self) -> Result<Vec<Vec<OwnedSeriesKey>>, StorageError> {
+        let keys = |(group, series, codes): &CodedSeries| {
+            let dimensions = self.values.bytes(codes.dimensions);
+            let consumer_name = codes.consumer_name.map(|code| self.values.bytes(code));
+            series.keys(self.keys.get(*group as usize), dimensions, consumer_name)
+        };
+        self.rollup_series.iter().map(keys).collect()
+    }
+
     fn add_to_rollup(&self, rollup: &mut CallRollupBuilder) -> Result<(), StorageError> {
-        let mut series_numbers = HashMap::new();
-        for (call, series, start) in &self.for_rollup {
-            let number = match series_numbers.entry((call.group, *series)) {
-                Entry::Occupied(known) => *known.get(),
-                Entry::Vacant(new) => *new.insert(series.number(self.keys.get(call.group as usize), rollup)?),
-            };
-            CallSeries::add_call(number, *start, &call.measurement, rollup);
+        let mut numbers = Vec::new();
+        for keys in self.series_keys()? {
+            let of_series = keys.iter().map(|key| rollup.series_number(key.borrow()));
+            numbers.push(of_series.collect::<Result<Vec<u32>, _>>()?);
+        }
+        for (series, start, durations) in &self.for_rollup {
+            for number in &numbers[*series as usize] {
+                rollup.add(*number, *start, *durations, None);
+            }
+        }
+        Ok(())
+    }
+
+    fn add_rows(&self, rows: &mut Vec<RollupRow>) -> Result<(), StorageError> {
+        let keys = self.series_keys()?;
+        for (series, start, durations) in &self.for_rollup {
+            rows.extend(keys[*series as usize].iter().map(|key| RollupRow {
+                series: key.clone(),
+                start: *start,
+                durations: *durations,
+            }));
         }
         Ok(())
     }

@@ -1,36 +1,18 @@
 //! Loads one source's spans of split traces, together with the ids by which they are joined.
 
-use super::shared_ids;
 use super::spans::{GraphSpanList, for_each_int, unbucketed_key};
+use super::{RunningGraphQuery, shared_ids};
 use crate::leaf::aggregate::matched_rows::MatchedRows;
+use crate::leaf::fragments::TraceFragment;
 use crate::leaf::query::LeafQuery;
 use common_model::ids::{Epoch, SpanId};
 use common_model::invariant::DebugUnwrap;
 use common_model::span::dedup::SpanEnding;
 use common_plan::query::graph::{ParentRef, ServiceGraphQuery};
 use common_plan::query::{Column, SpanField};
-use std::ops::Range;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::BlockRows;
 use vtstorage_format::rows::{RowSet, RowSource};
-
-/// Consecutive spans of one trace in a source.
-#[derive(Clone)]
-pub(super) struct TraceFragment {
-    /// The number of the trace in its batch.
-    pub(super) trace: u32,
-    /// Row numbers in a block, or positions among the loaded spans.
-    pub(super) spans: Range<u32>,
-}
-
-impl TraceFragment {
-    /// Returns the fragments that belong to `traces`. `fragments` must be ordered by trace.
-    pub(super) fn within<'f>(fragments: &'f [Self], traces: &Range<u32>) -> &'f [Self] {
-        let start = fragments.partition_point(|fragment| fragment.trace < traces.start);
-        let end = fragments.partition_point(|fragment| fragment.trace < traces.end);
-        fragments.get(start..end).debug_unwrap_or_default()
-    }
-}
 
 #[derive(Clone, Copy)]
 pub(super) struct SpanAndParentIds {
@@ -67,9 +49,9 @@ impl LoadedFragments {
         GraphSpanList::bytes_per_span(graph_query) + size_of::<SpanAndParentIds>() + size_of::<TraceFragment>()
     }
 
-    pub(super) fn new(graph_query: &ServiceGraphQuery, with_versions: bool) -> Self {
+    pub(super) fn new(graph: &RunningGraphQuery, with_versions: bool) -> Self {
         Self {
-            spans: GraphSpanList::new(graph_query),
+            spans: GraphSpanList::new(graph),
             ids: Vec::new(),
             versions: with_versions.then(Vec::new),
             fragments: Vec::new(),

@@ -2,9 +2,10 @@
 //! represents it.
 
 use super::calls::CallCollector;
-use super::fragments::{LoadedFragments, TraceFragment};
+use super::fragments::LoadedFragments;
 use super::values::ValueInterner;
 use super::{RunningGraphQuery, SourceCalls, TRACES_PER_YIELD, map_in_parallel};
+use crate::leaf::fragments::TraceFragment;
 use common_model::ids::SpanId;
 use common_plan::query::graph::{CallMatcher, GraphSpan, ParentRef, SharedIdDetector, separate_shared_ids};
 use common_plan::schedule::maybe_yield;
@@ -24,7 +25,7 @@ const MAX_LINEAR_SEARCH_SPANS: usize = 48;
 /// Joins all fragments of a set of traces.
 pub(super) struct FragmentJoin {
     pub(super) graph: Arc<RunningGraphQuery>,
-    /// The targets, followed by their partners.
+    /// The targets, followed by the other sources.
     pub(super) sources: Vec<LoadedFragments>,
     /// The values that the codes in all sources refer to.
     pub(super) values: ValueInterner,

@@ -28,12 +28,7 @@ pub(super) fn matching_rows(
         }
         graph.coverage.remove_counted(block, rows, matching)?;
     }
-    let matching = matching.filter(|matching| !matching.is_empty());
-    if matching.is_some() {
-        query.record_block_scanned();
-        query.record_rows_scanned(rows);
-    }
-    Ok(matching)
+    Ok(matching.filter(|matching| !matching.is_empty()))
 }
 
 /// Adds the calls that the `matching` rows represent. Their traces must have no spans in other sources.
@@ -52,15 +47,15 @@ pub(super) fn add_calls(
     let bytes = rows_to_load.count() as usize * GraphSpanList::bytes_per_span(&graph.graph_query);
     match memory.reserve(bytes, MEMORY_PURPOSE) {
         // A huge trace that arrives in one message can make a block far larger than usual.
-        Err(QueryError::OverBudget { .. }) if graph.rollup.is_some() => {
-            graph.huge_trace_blocks.lock().insert(block.location);
+        Err(QueryError::OverBudget { .. }) if graph.is_for_rollup() => {
+            graph.incomplete_blocks.lock().insert(block.location);
             return Ok(());
         }
         reserved => reserved?,
     }
 
     let parent_refs = resolve_parents(&parents, rows, &traces)?;
-    let mut spans = GraphSpanList::new(&graph.graph_query);
+    let mut spans = GraphSpanList::new(graph);
     let link_rows = rows.non_parent_link_rows()?;
     spans.add(&graph.query, rows, &rows_to_load, &parent_refs, &link_rows)?;
     shared_ids::separate_in_block(&mut spans.nodes, rows, &traces)?;

@@ -1,22 +1,24 @@
-//! Lists the traces that may have a parent on another node: those that the search for neighbors leaves unresolved. The
-//! list of a block is cached, so a repeated query reads no block.
+//! Lists the traces that may have a parent on another node: those with a span whose parent is not in its source, and
+//! without a root close to it. The list of a block is cached, so a repeated query reads no block.
 
 use super::cache::{self, CachedValueKind};
-use super::directory::TraceDirectory;
-use super::neighbors::{NeighborFinder, start_range};
-use super::partners::{distance_from_range, fitting_prefix_len, head_starts, max_fragments_per_search};
 use super::{MEMORY_PURPOSE, map_in_parallel};
+use crate::leaf::fragments::{FragmentSearch, blocks_per_search};
 use crate::leaf::parts::BYTES_PER_LISTED_TRACE;
 use crate::leaf::query::LeafQuery;
 use common_model::ids::TraceId;
-use common_model::time::UnixNanos;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::parts::TimeRanges;
-use common_plan::schedule::maybe_yield;
 use hashbrown::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::StoredBlock;
+use vtstorage_format::rows::{RowSet, RowSource as _};
+
+/// A root is close to a source if it starts at most this long before or after its spans. That covers the duration of
+/// most traces, and clock skew.
+const ROOT_MARGIN: Duration = Duration::from_secs(120);
 
 /// Executes [`common_plan::query::parts::PartQuery::Rootless`].
 pub(in crate::leaf) fn rootless_traces(
@@ -25,24 +27,17 @@ pub(in crate::leaf) fn rootless_traces(
     limit: usize,
 ) -> Result<Vec<TraceId>, StorageError> {
     let mut blocks = query.blocks_near(Duration::ZERO);
-    blocks.retain(|block| starts.overlaps(start_range(block)));
+    blocks.retain(|block| starts.overlaps(block.summary.starts()));
     blocks.sort_by_key(|block| block.summary.max_start);
-    let finder = NeighborFinder::new(query, distance_from_range(query.plan.range, &blocks)).exhaustive();
+    let keys = WindowKeys::new(query, &blocks);
 
     let memory = query.context.scoped();
-    let mut found = rootless_in_heads(query, &finder, starts)?;
-    let mut rest = blocks.as_slice();
-    while !rest.is_empty() && found.len() <= limit {
-        maybe_yield()?;
-        let sizes = rest.iter().map(|block| block.summary.traces as usize);
-        let (chunk, later) = rest.split_at(fitting_prefix_len(sizes, max_fragments_per_search(query)));
-        rest = later;
-        let tasks: Vec<_> = chunk.iter().cloned().zip(finder.neighbors_of_blocks(chunk)?).collect();
-        let shared = query.clone();
-        let lists = map_in_parallel(query, tasks, move |(block, neighbors)| {
-            ids_for_hashes(&shared, &block, &neighbors.unresolved)
-        })?;
-        for traces in lists {
+    let mut found = rootless_in_heads(query, starts)?;
+    for blocks in blocks_per_search(query, &blocks) {
+        if found.len() > limit {
+            break;
+        }
+        for traces in rootless_in_blocks(query, blocks, &keys)? {
             memory.reserve(traces.len() * BYTES_PER_LISTED_TRACE, MEMORY_PURPOSE)?;
             found.extend(traces.iter().copied());
         }
@@ -50,45 +45,138 @@ pub(in crate::leaf) fn rootless_traces(
     Ok(found.into_iter().take(limit.saturating_add(1)).collect())
 }
 
-fn rootless_in_heads(
-    query: &LeafQuery,
-    finder: &NeighborFinder,
-    starts: &TimeRanges,
-) -> Result<HashSet<TraceId>, StorageError> {
-    let mut found = HashSet::new();
-    if query.candidate_heads().next().is_none() {
-        return Ok(found);
-    }
-    let Some(bounds) = head_starts(query, query.plan.range) else {
-        return Ok(found);
-    };
-    let neighbors = finder.neighbors_of_heads(&TraceDirectory::from_heads(query), bounds)?;
+fn root_window(starts: TimeRange) -> TimeRange {
+    TimeRange::new(
+        starts.start.saturating_sub(ROOT_MARGIN),
+        starts.end.saturating_add(ROOT_MARGIN),
+    )
+}
+
+/// True if the search has found a root of the trace in `window`.
+fn has_root(search: &FragmentSearch, id: TraceId, window: TimeRange) -> bool {
+    let trace = search.traces.number(id.hash());
+    trace.is_some_and(|trace| search.has_root_in(trace, window))
+}
+
+fn rootless_in_heads(query: &Arc<LeafQuery>, starts: &TimeRanges) -> Result<HashSet<TraceId>, StorageError> {
+    let mut traces = HashSet::new();
+    let mut all_starts: Option<TimeRange> = None;
     for head in query.candidate_heads() {
         for row in &head.batch.rows {
-            if neighbors.unresolved.binary_search(&row.hash).is_ok()
-                && starts.contains(UnixNanos(row.start))
-                && query.is_in_extent(head.batch.epoch, row.hash)
-            {
-                found.insert(row.trace_id);
+            let start = UnixNanos(row.start);
+            if starts.contains(start) && query.is_in_extent(head.batch.epoch, row.hash) {
+                traces.insert(row.trace_id);
+                let start = TimeRange::new(start, start);
+                all_starts = Some(all_starts.map_or(start, |known| known.hull(start)));
             }
         }
     }
-    Ok(found)
+    if let Some(window) = all_starts.map(root_window) {
+        let mut search = FragmentSearch::new(query, traces.iter().map(TraceId::hash).collect())?;
+        search.search_window(window)?;
+        traces.retain(|id| !has_root(&search, *id, window));
+    }
+    Ok(traces)
 }
 
-/// Returns the ids of a block's traces with these hashes, which must be in ascending order.
-fn ids_for_hashes(query: &LeafQuery, block: &StoredBlock, hashes: &[u64]) -> Result<Arc<Vec<TraceId>>, StorageError> {
-    if hashes.is_empty() {
-        return Ok(Arc::default());
+/// Returns the list of each block, in any order.
+fn rootless_in_blocks(
+    query: &Arc<LeafQuery>,
+    blocks: &[Arc<StoredBlock>],
+    keys: &WindowKeys,
+) -> Result<Vec<Arc<Vec<TraceId>>>, StorageError> {
+    let mut lists = Vec::new();
+    let mut uncached = Vec::new();
+    for block in blocks {
+        match block.cached(keys.key(query, block)) {
+            Some(traces) => lists.push(traces),
+            None => uncached.push(block.clone()),
+        }
     }
-    let key = cache::key(query, CachedValueKind::TraceIds, hashes);
-    if let Some(ids) = block.cached(key) {
-        return Ok(ids);
+    if uncached.is_empty() {
+        return Ok(lists);
     }
+    let shared = query.clone();
+    let open = map_in_parallel(query, uncached.clone(), move |block| open_traces(&shared, &block))?;
+    let hashes = open.iter().flatten().flatten().map(TraceId::hash);
+    // A root in the heads does not count, because the cache key does not cover them.
+    let mut search = FragmentSearch::in_blocks_only(query, hashes.collect())?;
+    let windows = uncached.iter().map(|block| root_window(block.summary.starts()));
+    for window in TimeRange::disjoint_union(windows.collect()) {
+        search.search_window(window)?;
+    }
+    for (block, traces) in uncached.iter().zip(open) {
+        let Some(mut traces) = traces else { continue };
+        traces.retain(|id| !has_root(&search, *id, root_window(block.summary.starts())));
+        traces.shrink_to_fit();
+        let traces = Arc::new(traces);
+        if search.is_complete {
+            block.cache(keys.key(query, block), traces.clone(), size_of_val(traces.as_slice()));
+        }
+        lists.push(traces);
+    }
+    Ok(lists)
+}
+
+/// Returns the traces in the extent that have a superseded row in a block, or one whose parent is elsewhere. Returns
+/// `None` if the block cannot be read.
+fn open_traces(query: &LeafQuery, block: &StoredBlock) -> Result<Option<Vec<TraceId>>, StorageError> {
     query.read_unrestricted_block(block, |rows| {
-        let all = rows.traces(query.tenant())?.into_iter().map(|(id, _)| id);
-        let ids: Arc<Vec<TraceId>> = Arc::new(all.filter(|id| hashes.binary_search(&id.hash()).is_ok()).collect());
-        block.cache(key, ids.clone(), size_of_val(ids.as_slice()));
-        Ok(ids)
+        let superseded = rows.visible_rows().map(RowSet::complement);
+        let mut open = superseded.unwrap_or_else(|| RowSet::empty(rows.row_count()));
+        if let Some(orphans) = rows.rows_with_external_parent()? {
+            open.union(orphans.rows());
+        }
+        let mut traces = rows.traces(query.tenant())?;
+        traces.retain(|(id, rows)| open.contains_any(rows) && query.is_in_extent(block.epoch(), id.hash()));
+        Ok(Some(traces.into_iter().map(|(id, _)| id).collect()))
     })
+}
+
+/// Builds cache keys that change when a block enters or leaves the window of another one, or has a row superseded.
+struct WindowKeys {
+    by_first_start: FingerprintSums,
+    by_last_start: FingerprintSums,
+}
+
+impl WindowKeys {
+    fn new(query: &LeafQuery, blocks: &[Arc<StoredBlock>]) -> Self {
+        let starts = blocks.iter().map(|block| block.summary.starts());
+        let window = starts.reduce(TimeRange::hull).map(root_window);
+        let near = window.map_or_else(Vec::new, |window| query.view.blocks_overlapping(query.tenant(), window));
+        let fingerprints: Vec<u64> = near.iter().map(|block| cache::fingerprint(query, block)).collect();
+        Self {
+            by_first_start: FingerprintSums::new(near.iter().map(|block| block.summary.min_start), &fingerprints),
+            by_last_start: FingerprintSums::new(near.iter().map(|block| block.summary.max_start), &fingerprints),
+        }
+    }
+
+    fn key(&self, query: &LeafQuery, block: &StoredBlock) -> u128 {
+        let window = root_window(block.summary.starts());
+        let started = self.by_first_start.sum_while(|start| start <= window.end.0);
+        let ended = self.by_last_start.sum_while(|start| start < window.start.0);
+        cache::key(query, CachedValueKind::RootlessTraces, started.wrapping_sub(ended))
+    }
+}
+
+/// Prefix sums of block fingerprints, ordered by a timestamp of each block.
+struct FingerprintSums(Vec<(u64, u64)>);
+
+impl FingerprintSums {
+    fn new(times: impl Iterator<Item = u64>, fingerprints: &[u64]) -> Self {
+        let mut sums: Vec<(u64, u64)> = times.zip(fingerprints.iter().copied()).collect();
+        sums.sort_unstable();
+        let mut total = 0u64;
+        for (_, sum) in &mut sums {
+            total = total.wrapping_add(*sum);
+            *sum = total;
+        }
+        Self(sums)
+    }
+
+    fn sum_while(&self, is_included: impl Fn(u64) -> bool) -> u64 {
+        let count = self.0.partition_point(|(time, _)| is_included(*time));
+        let last = count.checked_sub(1).and_then(|last| self.0.get(last));
+        last.map_or(0, |(_, sum)| *sum)
+    }
 }

@@ -1,10 +1,11 @@
 //! Loads the span fields needed to find calls and compute their statistics.
 
-use super::values::ValueInterner;
-use super::{links, peers};
+use super::values::{MISSING_CODE, ValueInterner};
+use super::{RunningGraphQuery, links, peers};
 use crate::leaf::aggregate::coded::CodedColumn;
 use crate::leaf::aggregate::columns::ColumnWithValues;
 use crate::leaf::aggregate::matched_rows::MatchedRows;
+use crate::leaf::aggregate::rollup::call_dimensions;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::weights::{self, RowWeight};
 use common_model::invariant::DebugUnwrap;
@@ -40,6 +41,17 @@ pub(super) struct GraphSpanList {
     by: Vec<GroupKey>,
     /// Value codes, indexed by group key and then by span.
     key_codes: Vec<Vec<u32>>,
+    /// One entry per span, or `None` unless the calls are for a rollup.
+    pub(super) rollup_codes: Option<Vec<RollupCodes>>,
+}
+
+/// The codes of what a rollup records about the span that represents a call.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub(super) struct RollupCodes {
+    /// The code of the span's encoded [dimensions](call_dimensions).
+    pub(super) dimensions: u32,
+    /// The code of the span's name, if it is a consumer.
+    pub(super) consumer_name: Option<u32>,
 }
 
 impl GraphSpanList {
@@ -52,7 +64,8 @@ impl GraphSpanList {
             + graph_query.by.len() * size_of::<u32>()
     }
 
-    pub(super) fn new(graph_query: &ServiceGraphQuery) -> Self {
+    pub(super) fn new(graph: &RunningGraphQuery) -> Self {
+        let graph_query = &graph.graph_query;
         let by: Vec<GroupKey> = graph_query.by.iter().map(|by| by.key.clone()).collect();
         Self {
             nodes: Vec::new(),
@@ -62,6 +75,7 @@ impl GraphSpanList {
             has_waits: graph_query.has_waits(),
             key_codes: vec![Vec::new(); by.len()],
             by,
+            rollup_codes: graph.is_for_rollup().then(Vec::new),
         }
     }
 
@@ -133,8 +147,35 @@ impl GraphSpanList {
                 key_codes.resize(self.nodes.len(), 0);
             }
         }
+        if self.rollup_codes.is_some() {
+            self.add_rollup_codes(first, source, &matched)?;
+        }
         links::set_link_counts(self, first, source, &matched, link_rows)?;
         peers::set_peers(self, first, source, &matched)
+    }
+
+    /// Adds the [`RollupCodes`] of the spans from index `first` on.
+    fn add_rollup_codes(
+        &mut self,
+        first: usize,
+        source: &mut dyn RowSource,
+        matched: &MatchedRows<'_>,
+    ) -> Result<(), StorageError> {
+        let (distinct, indexes) = call_dimensions(source, matched)?;
+        let codes: Vec<u32> = distinct.iter().map(|bytes| self.values.intern_bytes(bytes)).collect();
+        let is_consumer = |node: &GraphSpan| node.kind == SpanKind::CONSUMER;
+        let mut names = Vec::new();
+        if self.nodes.iter().skip(first).any(is_consumer) {
+            let name = unbucketed_key(Column::Field(SpanField::Name));
+            names = self.load_codes(source, matched, &name)?.unwrap_or_default();
+        }
+        let spans = self.nodes.iter().skip(first).zip(indexes).enumerate();
+        let added = spans.map(|(position, (node, index))| RollupCodes {
+            dimensions: codes[index as usize],
+            consumer_name: is_consumer(node).then(|| names.get(position).copied().unwrap_or(MISSING_CODE)),
+        });
+        self.rollup_codes.get_or_insert_default().extend(added);
+        Ok(())
     }
 
     /// Flags the spans from index `first` on that are in `matching`. These spans correspond to the `rows` of one
@@ -154,6 +195,10 @@ impl GraphSpanList {
             recode(&mut node.peer);
         }
         self.key_codes.iter_mut().flatten().for_each(recode);
+        for span in self.rollup_codes.iter_mut().flatten() {
+            recode(&mut span.dimensions);
+            span.consumer_name.iter_mut().for_each(recode);
+        }
         self.values = ValueInterner::new();
     }
 

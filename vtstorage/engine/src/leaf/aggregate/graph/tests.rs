@@ -3,11 +3,11 @@
 mod split_traces;
 
 use crate::leaf::aggregate::tests::{comparable, groups};
-use crate::leaf::testing::{NOON, filter, single_column, spans};
+use crate::leaf::testing::{filter, single_column, spans};
 use crate::leaf::tests::{SpanLayout, distinct, layouts, plan, ranges, run_plan, some_spans, view};
 use common_model::ids::SpanId;
 use common_model::span::{Span, SpanKind};
-use common_model::time::{TimeRange, UnixNanos};
+use common_model::time::TimeRange;
 use common_model::value::Attribute;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::graph::{
@@ -149,22 +149,27 @@ fn cached_calls_are_not_reused_for_a_different_query() {
 }
 
 #[test]
-fn open_fragments_count_toward_the_memory_limit() {
+fn the_search_for_fragments_counts_toward_the_memory_limit() {
     let mut spans = some_spans();
     let unknown = SpanId([99; 8]);
-    spans.iter_mut().for_each(|span| span.parent_span_id = Some(unknown));
+    for span in &mut spans {
+        span.parent_span_id = Some(unknown);
+        span.kind = SpanKind::INTERNAL;
+    }
     let view = view(&spans, ONE_BLOCK);
-    // No span starts in this range, but all start close to it.
-    let range = TimeRange::new(UnixNanos(NOON + 1), UnixNanos(NOON + 2));
     let plan = plan(
         QueryShape::ServiceGraph(ServiceGraphQuery::summary()),
         SpanFilter::All,
-        range,
+        TimeRange::ALL,
     );
     let enough = QueryContext::new(Duration::from_secs(60), 1 << 20);
     assert!(groups(run_plan(&plan, &view, enough.clone()).unwrap()).is_empty());
     assert_eq!(enough.memory_used(), 0);
-    let small = QueryContext::new(Duration::from_secs(60), 1_000);
+    let small = QueryContext::new(Duration::from_secs(60), 100);
     let result = run_plan(&plan, &view, small);
-    assert!(matches!(result, Err(QueryError::OverBudget { .. })), "{result:?}");
+    let is_in_search = |what: &str| what.contains("finding the spans of traces");
+    assert!(
+        matches!(&result, Err(QueryError::OverBudget { what, .. }) if is_in_search(what)),
+        "{result:?}"
+    );
 }

@@ -3,16 +3,21 @@
 
 use super::durations::BucketRange;
 use super::plan::{CellFunction, KeyPart, MatchedSeries, RollupPlan};
-use super::spans::encode;
+use super::spans::{SpanSeries, common_dimensions, depends_only_on, distinct_series, encode};
+use crate::leaf::aggregate::matched_rows::MatchedRows;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::weights::RowWeight;
-use common_model::time::UnixNanos;
-use common_plan::query::graph::{CallFunction, CallMeasurement, CallSide, ServiceGraphQuery};
+use common_model::span::{Span, SpanKind};
+use common_plan::query::eval::{self, CompiledFilter};
+use common_plan::query::graph::{CallFunction, CallKey, CallMeasurement, CallSide, ServiceGraphQuery};
 use common_plan::query::parts::TimeRanges;
-use common_plan::query::{GroupKeyValue, SpanFilter};
+use common_plan::query::{Column, GroupKeyValue, Predicate, SpanField, SpanFilter, trace_sample};
+use hashbrown::HashMap;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::rollup::{Projection, RollupBuilder, RollupKind, SeriesKey};
+use vtstorage_format::rollup::{OwnedSeriesKey, Projection, RollupBuilder, RollupKind, SeriesKey};
+use vtstorage_format::rows::RowSource;
 
 /// The durations of a call, as indexes into those of a cell.
 const SERVER_TIME: usize = 0;
@@ -24,8 +29,22 @@ pub(in crate::leaf::aggregate) type CallRollupBuilder = RollupBuilder<3>;
 /// Number of values that every group key starts with: client, server and connection type.
 const EDGE_KEY_COUNT: usize = 3;
 
-/// The properties that all calls of a series share, in addition to their group key in
-/// [`ServiceGraphQuery::details`]. Changing either changes the format of rollups.
+/// Returns the durations that a rollup records of a call.
+pub(in crate::leaf::aggregate) fn call_durations(call: &CallMeasurement) -> [u64; 3] {
+    [call.server_time, call.client_time, call.wait.unwrap_or_default()].map(i64::cast_unsigned)
+}
+
+/// Returns the distinct [dimensions](CallKeyParts::dimensions) of the matched rows, and the index of each row's among
+/// them.
+pub(in crate::leaf::aggregate) fn call_dimensions(
+    source: &mut dyn RowSource,
+    matched: &MatchedRows<'_>,
+) -> Result<(Vec<Vec<u8>>, Vec<u32>), StorageError> {
+    let (series, indexes) = distinct_series(source, matched, &common_dimensions(), &[], &HashMap::new())?;
+    Ok((series.iter().map(encode).collect::<Result<_, _>>()?, indexes))
+}
+
+/// The properties that all calls of a series share, in addition to the rest of [`CallKeyParts`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(in crate::leaf::aggregate) struct CallSeries {
     failed: bool,
@@ -34,6 +53,26 @@ pub(in crate::leaf::aggregate) struct CallSeries {
     /// Such calls exist only for queries that [include](ServiceGraphQuery::includes_address_peers) them.
     is_to_address: bool,
     weight: RowWeight,
+}
+
+/// What the details of a series are. A consumer's call is counted in one series of each kind, so that names with ids
+/// in them cannot take the details of the service graph.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+enum CallDetails {
+    /// The group keys of [`ServiceGraphQuery::details`].
+    Graph,
+    ConsumerName,
+}
+
+/// The [common part](SeriesKey::common) of the key of a series. Changing it changes the format of rollups.
+#[derive(Serialize, Deserialize)]
+struct CallKeyParts<'k> {
+    series: CallSeries,
+    details: CallDetails,
+    /// The first values of a group key.
+    edge: &'k [u8],
+    /// The encoded [`SpanSeries`] of the span that represents the call, without details.
+    dimensions: &'k [u8],
 }
 
 impl CallSeries {
@@ -47,31 +86,35 @@ impl CallSeries {
         }
     }
 
-    /// Returns the number of the series that has these properties and this group key.
-    pub(in crate::leaf::aggregate) fn number(
+    /// Returns the keys of the series that count a call. `group_key` is its key in [`ServiceGraphQuery::details`], and
+    /// `consumer_name` a component of a group key.
+    pub(in crate::leaf::aggregate) fn keys(
         self,
         group_key: &[u8],
-        builder: &mut CallRollupBuilder,
-    ) -> Result<u32, StorageError> {
-        let mut values = GroupKeyValue::decode_key(group_key).map(GroupKeyValue::to_bytes);
-        let client = values.next().unwrap_or_default();
-        let rest_of_edge: Vec<u8> = values.by_ref().take(EDGE_KEY_COUNT - 1).flatten().collect();
-        let details: Vec<u8> = values.flatten().collect();
-        builder.series_number(SeriesKey {
-            service: &client,
-            common: &encode(&(self, rest_of_edge))?,
-            details: &details,
-        })
-    }
-
-    pub(in crate::leaf::aggregate) fn add_call(
-        series: u32,
-        start: UnixNanos,
-        call: &CallMeasurement,
-        builder: &mut CallRollupBuilder,
-    ) {
-        let durations = [call.server_time, call.client_time, call.wait.unwrap_or_default()];
-        builder.add(series, start, durations.map(i64::cast_unsigned), None);
+        dimensions: &[u8],
+        consumer_name: Option<&[u8]>,
+    ) -> Result<Vec<OwnedSeriesKey>, StorageError> {
+        let values: Vec<Vec<u8>> = GroupKeyValue::decode_key(group_key)
+            .map(GroupKeyValue::to_bytes)
+            .collect();
+        let (edge, graph_details) = values.split_at(EDGE_KEY_COUNT.min(values.len()));
+        // The service that is folded is the one whose spans have the details.
+        let key = |details: CallDetails, service: usize, detail_values: Vec<u8>| {
+            let parts = CallKeyParts {
+                series: self,
+                details,
+                edge: &edge.concat(),
+                dimensions,
+            };
+            Ok(OwnedSeriesKey {
+                service: encode(&(details, edge.get(service)))?,
+                common: encode(&parts)?,
+                details: detail_values,
+            })
+        };
+        let by_name = consumer_name.map(|name| key(CallDetails::ConsumerName, 1, name.to_vec()));
+        let for_graph = key(CallDetails::Graph, 0, graph_details.concat());
+        std::iter::once(for_graph).chain(by_name).collect()
     }
 
     fn is_included_in(self, function: &CallFunction) -> bool {
@@ -84,64 +127,121 @@ impl CallSeries {
     }
 }
 
+/// Where a series has the value of one of a plan's group keys.
+enum CallKeySource {
+    /// An index into the values of the edge, followed by those of the details.
+    Stored(usize),
+    /// A dimension of the span that represents the call.
+    Dimension(CallKey),
+}
+
+/// Interprets series for one plan.
+struct CallSeriesMatcher {
+    graph_query: ServiceGraphQuery,
+    filter: CompiledFilter,
+    dimensions: Vec<Column>,
+    details: CallDetails,
+    key_sources: Vec<CallKeySource>,
+    extrapolates: bool,
+}
+
+impl CallSeriesMatcher {
+    /// If the plan counts the calls of a series, returns its key and a span that stands for those that represent them.
+    fn select<'k>(&self, key: SeriesKey<'k>) -> Option<(CallKeyParts<'k>, Span)> {
+        let parts: CallKeyParts<'k> = postcard::from_bytes(key.common).ok()?;
+        if parts.details != self.details || (parts.series.is_to_address && !self.graph_query.includes_address_peers()) {
+            return None;
+        }
+        let span = postcard::from_bytes::<SpanSeries>(parts.dimensions).ok()?;
+        let span = span.representative(&self.dimensions);
+        eval::matches(&self.filter, &span).then_some((parts, span))
+    }
+
+    fn match_series(&self, key: SeriesKey<'_>) -> Option<MatchedSeries> {
+        let (CallKeyParts { series, edge, .. }, span) = self.select(key)?;
+        let stored = [edge, key.details].concat();
+        let stored: Vec<GroupKeyValue<'_>> = GroupKeyValue::decode_key(&stored).collect();
+        let key_value = |source: &CallKeySource| {
+            let mut bytes = Vec::new();
+            match source {
+                CallKeySource::Stored(index) => stored.get(*index)?.write(&mut bytes),
+                CallKeySource::Dimension(by) if by.side == CallSide::Server && !series.has_server_span => {
+                    GroupKeyValue::Missing.write(&mut bytes);
+                }
+                CallKeySource::Dimension(by) => by.key.write_for_span(&span, &mut bytes),
+            }
+            Some(bytes)
+        };
+        let functions = self.graph_query.functions.iter();
+        Some(MatchedSeries {
+            key_values: self.key_sources.iter().map(key_value).collect::<Option<_>>()?,
+            is_included: functions.map(|function| series.is_included_in(function)).collect(),
+            weight: series.weight.for_query(self.extrapolates),
+        })
+    }
+}
+
 /// Returns the plan for a service graph query, or `None` if rollups cannot answer it.
 pub(in crate::leaf::aggregate) fn plan_for_calls(
     query: &LeafQuery,
     graph_query: &ServiceGraphQuery,
     hidden_starts: TimeRanges,
 ) -> Option<RollupPlan> {
-    if query.plan.filter != SpanFilter::All {
+    let filter = &trace_sample::for_rollups(&query.plan.filter);
+    let dimensions = common_dimensions();
+    if !depends_only_on(filter, &dimensions) {
         return None;
     }
-    let stored_keys = ServiceGraphQuery::details().by;
-    // For each `KeyPart::Series`, its index in the stored group key.
-    let mut key_indexes: Vec<usize> = (0..EDGE_KEY_COUNT).collect();
-    let mut keys: Vec<KeyPart> = key_indexes.iter().map(|_| KeyPart::Series).collect();
+    let name = CallKey::new(CallSide::Call, Column::Field(SpanField::Name));
+    let (details, stored_keys) = if graph_query.by.contains(&name) && selects_only_consumers(filter) {
+        (CallDetails::ConsumerName, vec![name])
+    } else {
+        (CallDetails::Graph, ServiceGraphQuery::details().by)
+    };
+    let mut key_sources: Vec<CallKeySource> = (0..EDGE_KEY_COUNT).map(CallKeySource::Stored).collect();
+    let mut keys: Vec<KeyPart> = key_sources.iter().map(|_| KeyPart::Series).collect();
+    let mut projection = Projection::Services;
     for by in &graph_query.by {
-        if let Some(index) = stored_keys.iter().position(|stored| stored == by) {
-            key_indexes.push(EDGE_KEY_COUNT + index);
-            keys.push(KeyPart::Series);
+        if by.side != CallSide::Client && dimensions.contains(&by.key.column) {
+            key_sources.push(CallKeySource::Dimension(by.clone()));
+        } else if let Some(index) = stored_keys.iter().position(|stored| stored == by) {
+            key_sources.push(CallKeySource::Stored(EDGE_KEY_COUNT + index));
+            projection = Projection::Operations;
         } else {
             keys.push(KeyPart::time_bucket(&by.key).filter(|_| by.side == CallSide::Call)?);
+            continue;
         }
+        keys.push(KeyPart::Series);
     }
-    let functions = graph_query.functions.iter().map(cell_function).collect::<Option<_>>()?;
-    let projection = if key_indexes.len() > EDGE_KEY_COUNT {
-        Projection::Operations
-    } else {
-        Projection::Services
-    };
-
-    let graph_query = graph_query.clone();
-    let extrapolates = query.context.extrapolates();
-    let match_series = move |key: SeriesKey<'_>| {
-        let (series, rest_of_edge): (CallSeries, &[u8]) = postcard::from_bytes(key.common).ok()?;
-        if series.is_to_address && !graph_query.includes_address_peers() {
-            return None;
-        }
-        let group_key = [key.service, rest_of_edge, key.details].concat();
-        let values: Vec<GroupKeyValue<'_>> = GroupKeyValue::decode_key(&group_key).collect();
-        let key_values = key_indexes.iter().map(|index| Some(values.get(*index)?.to_bytes()));
-        let is_included = graph_query
-            .functions
-            .iter()
-            .map(|function| series.is_included_in(function));
-        Some(MatchedSeries {
-            key_values: key_values.collect::<Option<_>>()?,
-            is_included: is_included.collect(),
-            weight: series.weight.for_query(extrapolates),
-        })
-    };
+    let matcher = Arc::new(CallSeriesMatcher {
+        graph_query: graph_query.clone(),
+        filter: filter.compile().ok()?,
+        dimensions,
+        details,
+        key_sources,
+        extrapolates: query.context.extrapolates(),
+    });
+    let for_folded = matcher.clone();
     Some(RollupPlan {
         kind: RollupKind::Calls,
         projection,
         keys,
-        functions,
+        functions: graph_query.functions.iter().map(cell_function).collect::<Option<_>>()?,
         durations: BucketRange::ALL,
         hidden_starts,
-        match_series: Box::new(match_series),
-        may_match_folded: Box::new(|_: SeriesKey<'_>| true),
+        match_series: Box::new(move |key: SeriesKey<'_>| matcher.match_series(key)),
+        may_match_folded: Box::new(move |key: SeriesKey<'_>| for_folded.select(key).is_some()),
     })
+}
+
+fn selects_only_consumers(filter: &SpanFilter) -> bool {
+    match filter {
+        SpanFilter::And(parts) => parts.iter().any(selects_only_consumers),
+        SpanFilter::Test(Column::Field(SpanField::Kind), Predicate::Int { min, max }) => {
+            [*min, *max] == [SpanKind::CONSUMER.0.into(); 2]
+        }
+        _ => false,
+    }
 }
 
 fn cell_function(function: &CallFunction) -> Option<CellFunction> {

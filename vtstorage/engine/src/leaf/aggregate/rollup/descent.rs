@@ -1,9 +1,11 @@
 //! Reads the rollups of a query from the highest tier down. Each passes on the rows that it cannot count.
 
+use super::correction::corrected_rollup;
 use super::coverage::{RemainingRows, RollupCoverage};
 use super::evaluate::CellEvaluator;
+use super::late_spans::{LateEffect, LateSpans, late_effects};
 use super::plan::RollupPlan;
-use super::read;
+use super::read::{self, LoadedRollup};
 use super::validity::BlockResolver;
 use crate::leaf::aggregate::accumulator::GroupAccumulator;
 use crate::leaf::fanout::map_in_parallel;
@@ -15,13 +17,15 @@ use std::sync::Arc;
 use std::time::Instant;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::StoredBlock;
-use vtstorage_format::rollup::Cells;
+use vtstorage_format::rollup::{Cells, RollupCorrection};
 
 /// A rollup, and the rows of its blocks that are not counted yet.
 struct RollupRequest {
     node: Arc<RollupNode>,
     /// `None` for all rows in the query's time range.
     remaining: Option<Arc<RemainingRows>>,
+    /// What late spans have changed since it was stored.
+    correction: Option<RollupCorrection>,
 }
 
 impl RollupRequest {
@@ -30,6 +34,26 @@ impl RollupRequest {
             Some(remaining) => remaining.overlaps(starts),
             None => query.plan.range.overlaps(starts.start, starts.end),
         }
+    }
+
+    /// Returns `None` if the rollup has nothing that the plan can use.
+    fn load(
+        &self,
+        query: &LeafQuery,
+        store: &RollupStore,
+        plan: &RollupPlan,
+    ) -> Result<Option<LoadedRollup>, StorageError> {
+        let rollup = &self.node.rollup;
+        let wanted = (self.remaining.as_ref()).map_or(std::slice::from_ref(&query.plan.range), |rows| &rows.starts);
+        let tier = rollup.scope.tier;
+        let Some(contents) = &rollup.contents else {
+            return Ok(None);
+        };
+        let Some(correction) = &self.correction else {
+            return read::load(&store.open_file(rollup)?, contents, tier, plan, wanted);
+        };
+        let (header, file) = corrected_rollup(query, store, rollup, correction, rollup.scope.clone())?;
+        (header.contents).map_or(Ok(None), |contents| read::load(&file, &contents, tier, plan, wanted))
     }
 }
 
@@ -62,9 +86,20 @@ pub(in crate::leaf::aggregate) fn add_rollups(
         }
     }
     while !requests.is_empty() {
-        let outdated = resolver.outdated_calls(&index, requests.iter().map(|request| &request.node.rollup))?;
-        let is_outdated = |request: &RollupRequest| outdated.contains(&request.node.rollup.number);
-        let (mut finished, usable): (Vec<_>, Vec<_>) = requests.drain(..).partition(is_outdated);
+        let has_same_context = |request: &RollupRequest| resolver.has_same_context(&index, &request.node.rollup);
+        let (mut usable, mut finished): (Vec<_>, Vec<_>) = requests.drain(..).partition(has_same_context);
+        let rollups = usable.iter().map(|request| request.node.rollup.as_ref()).collect();
+        let mut effects = late_effects(query, rollups, &index, LateSpans::All)?;
+        finished.extend(
+            usable.extract_if(.., |request| match effects.remove(&request.node.rollup.number) {
+                Some(LateEffect::Corrected { correction, .. }) => {
+                    request.correction = Some(correction);
+                    false
+                }
+                Some(LateEffect::Outdated) => true,
+                None => false,
+            }),
+        );
         finished.extend(add_in_parallel(query, store, &plan, usable, total)?);
         for request in finished {
             coverage.has_used_rollups |= request.remaining.is_some();
@@ -95,6 +130,7 @@ fn requests_for(
     let requests = nodes.iter().map(move |node| RollupRequest {
         node: node.clone(),
         remaining: remaining.cloned(),
+        correction: None,
     });
     requests.filter(|request| request.wants(query, request.node.rollup.scope.starts))
 }
@@ -138,18 +174,10 @@ fn add_period(
     groups: &mut GroupAccumulator,
 ) -> Result<(), StorageError> {
     let mut evaluator = CellEvaluator::new(plan, &query.context);
-    for RollupRequest { node, remaining } in requests {
-        let rollup = &node.rollup;
-        let wanted = remaining
-            .as_ref()
-            .map_or(std::slice::from_ref(&query.plan.range), |rows| &rows.starts);
+    for request in requests {
         maybe_yield()?;
-        let Some(contents) = &rollup.contents else { continue };
         // Everything is read before anything is added, so that the blocks can still be scanned after an error.
-        let loaded = store
-            .open_file(rollup)
-            .and_then(|file| read::load(&file, contents, rollup.scope.tier, plan, wanted));
-        match loaded {
+        match request.load(query, store, plan) {
             // An ordinary scan can use the counts in block headers, and cached calls.
             Ok(None) => {}
             Ok(Some(loaded)) => {
@@ -157,13 +185,13 @@ fn add_period(
                 let bytes: usize = loaded.intervals.iter().map(Cells::memory_bytes).sum();
                 memory.reserve(bytes, "reading rollups")?;
                 evaluator.add(&loaded, groups)?;
-                *remaining = Some(loaded.remaining.into());
+                request.remaining = Some(loaded.remaining.into());
             }
             Err(error) => {
                 tracing::debug!(%error, "cannot read a rollup; scanning its blocks");
                 // Usually it was replaced in the meantime. Otherwise this makes the background job rebuild it.
                 if error.is_corruption()
-                    && let Err(error) = store.remove(&[rollup.number].into())
+                    && let Err(error) = store.remove(&[request.node.rollup.number].into())
                 {
                     tracing::warn!(%error, "cannot delete a damaged rollup");
                 }

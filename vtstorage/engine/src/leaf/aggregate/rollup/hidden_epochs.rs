@@ -1,7 +1,7 @@
 //! During rebalancing, a node may be queried for only some epochs of a slot. It then finds other calls than with all of
 //! them, so a rollup of calls depends on the extent in the epochs around its own.
 
-use super::validity::with_margin;
+use crate::leaf::fragments::with_margin;
 use crate::leaf::query::LeafQuery;
 use common_model::ids::Epoch;
 use common_model::time::TimeRange;

@@ -1,8 +1,9 @@
 //! Keeps a node's rollups up to date. Each round deletes the rollups that are no longer valid, and builds the missing
 //! ones, newest first. It acts only on the current blocks, so it also serves after an upgrade, a restore or a crash.
 
+use super::correction::CorrectionPass;
 use super::merge::RollupMerge;
-use super::search::{BuildInputs, BuildTask, UncoveredBlock, WorkSearch};
+use super::search::{BuildInputs, BuildTask, UncoveredBlock, WorkSearch, scan_cost_in_spans};
 use super::validity::{BlockResolver, block_versions};
 use super::{CallRollupBuilder, budget, errors, spans};
 use crate::leaf::aggregate::graph::{self, CallRollupOutcome};
@@ -85,6 +86,8 @@ struct Backlog {
     uncovered_since: HashMap<UncoveredBlock, Instant>,
     postponed_blocks: usize,
     blocks_per_search: usize,
+    /// If set, the rollups of calls are corrected for the late spans in the blocks before this one.
+    first_unseen_block: Option<BlockId>,
 }
 
 /// The state that is kept between rounds.
@@ -99,6 +102,8 @@ pub struct RollupMaintenance {
     preparation_start: Instant,
     /// Earlier partitions get no rollups. It never moves back, or merges would make room for a day again and again.
     first_day: Date,
+    /// When the last round began that corrected all rollups of calls.
+    last_correction: Option<Instant>,
 }
 
 impl RollupMaintenance {
@@ -113,6 +118,10 @@ impl RollupMaintenance {
         describe_counter!(
             "vt_rollup_builds_total",
             "Rollups built. The result is `skipped` if the blocks have too many series or a huge trace, so that queries scan them"
+        );
+        describe_counter!(
+            "vt_rollup_corrections_total",
+            "Rollups of calls that late spans have changed. The result is `corrected`, or `outdated` if the rollup is built again"
         );
         if engine.rollups().config.rollups_disable {
             return Ok(None);
@@ -132,6 +141,7 @@ impl RollupMaintenance {
             preparation_passes: 0,
             preparation_start: Instant::now(),
             first_day: Date::MIN,
+            last_correction: None,
         }))
     }
 
@@ -149,13 +159,17 @@ impl RollupMaintenance {
     /// Runs one round, and returns how long to pause before the next.
     pub async fn run_round(&mut self, sources: &dyn RollupSources) -> Result<Duration, QueryError> {
         let started = Instant::now();
+        // A correction pass costs about the same for one new block as for ten.
+        let delay = self.engine.rollups().config.rollups_delay.as_duration();
+        let is_correction_due = self.last_correction.is_none_or(|last| last.elapsed() >= delay);
         // Taken before the views, so that every block before it is in them, or was replaced by one that is.
-        let first_unseen_block = self.engine.first_unseen_block();
+        let first_unseen_block = is_correction_due.then(|| self.engine.first_unseen_block());
         self.advance_first_day();
         let tenants = self.tenants(sources);
         let search_count = tenants.len().max(1) * RollupKind::ALL.len();
         let mut backlog = Backlog {
             blocks_per_search: (MAX_BLOCKS_PER_ROUND / search_count).max(MIN_BLOCKS_PER_SEARCH),
+            first_unseen_block,
             ..Backlog::default()
         };
         let mut outcome = Ok(());
@@ -166,9 +180,10 @@ impl RollupMaintenance {
             }
         }
         let store = self.engine.rollups().clone();
-        if outcome.is_ok() {
+        if let (Ok(()), Some(block)) = (&outcome, first_unseen_block) {
             let store = store.clone();
-            background::blocking(move || store.set_checked_before(first_unseen_block)).await?;
+            background::blocking(move || store.set_checked_before(block)).await?;
+            self.last_correction = Some(started);
         }
         gauge!("vt_rollup_bytes").set(store.bytes() as f64);
         let is_merge = |(_, task): &&(ReaderRole, BuildTask)| matches!(task.inputs, BuildInputs::Rollups(..));
@@ -177,13 +192,13 @@ impl RollupMaintenance {
         gauge!("vt_rollup_pending_blocks").set(pending as f64);
         let mut pause = started.elapsed() * IDLE_FACTOR;
         if pending > 0 {
-            pause = pause.min(store.config.rollups_delay.as_duration());
+            pause = pause.min(delay);
         }
         self.uncovered_since = backlog.uncovered_since.into();
 
         let mut tasks = backlog.tasks;
-        if outcome.is_err() {
-            // The new blocks are not recorded as checked, so they would make a merged rollup of calls outdated at once.
+        if outcome.is_err() || !is_correction_due {
+            // Rollups of calls can be merged only once they have been checked against the same blocks.
             tasks.retain(|task| task.1.kind != RollupKind::Calls || !is_merge(&task));
         }
         let is_for_next = |(role, _): &(ReaderRole, BuildTask)| *role == ReaderRole::Next;
@@ -255,7 +270,7 @@ impl RollupMaintenance {
         let mut spans = sources.cold_spans();
         for partition in self.engine.view().partitions() {
             for (tenant, totals) in &partition.blocks.stats().by_tenant {
-                *spans.entry(*tenant).or_default() += totals.iter().map(|total| total.rows).sum::<u64>();
+                *spans.entry(*tenant).or_default() += scan_cost_in_spans(totals);
             }
         }
         let store = self.engine.rollups();
@@ -334,7 +349,16 @@ impl RollupMaintenance {
                 now: self.engine.now().latest,
                 max_blocks: backlog.blocks_per_search,
             };
-            let run = move |query: LeafQuery, _: &CorruptionFlag| search.run(&query);
+            let first_unseen_block = backlog.first_unseen_block.filter(|_| kind == RollupKind::Calls);
+            let correction = first_unseen_block.map(|first_unseen_block| CorrectionPass {
+                store: store.clone(),
+                ticket: store.build_ticket(),
+                first_unseen_block,
+            });
+            let run = move |query: LeafQuery, _: &CorruptionFlag| {
+                correction.iter().try_for_each(|correction| correction.run(&query))?;
+                search.run(&query)
+            };
             let range = TimeRange::new(self.first_day.start(), UnixNanos::MAX);
             let mut found = self.with_query(tenant, extent.clone(), range, sources, run).await?;
             for number in &found.valid {

@@ -4,13 +4,14 @@ use super::budget;
 use super::validity::{BlockResolver, block_versions, valid_rollups};
 use crate::leaf::query::LeafQuery;
 use crate::store::{BuildTicket, Rollup, RollupStore};
-use common_model::time::TimeRange;
 use metrics::counter;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::StoredBlock;
-use vtstorage_format::rollup::{MergeLimits, RollupKind, RollupScope, RollupTier, merge_rollups, write_empty};
+use vtstorage_format::block::{BlockId, StoredBlock};
+use vtstorage_format::rollup::{
+    MergeLimits, RollupCorrection, RollupKind, RollupScope, RollupTier, TraceContext, merge_rollups, write_empty,
+};
 
 pub(super) struct RollupMerge {
     pub(super) store: Arc<RollupStore>,
@@ -25,11 +26,15 @@ impl RollupMerge {
     pub(super) fn run(self, query: &LeafQuery) -> Result<(), StorageError> {
         let mut inputs = valid_rollups(query, &self.store, self.kind)?;
         inputs.retain(|rollup| self.inputs.contains(&rollup.number));
+        // A correction applies to a whole rollup, so all inputs must have seen the same blocks.
+        let checked_before = self.store.index().checked_before;
+        let is_checked = |context: &TraceContext| context.first_unseen_block <= checked_before;
+        inputs.retain(|rollup| rollup.scope.context.as_ref().is_none_or(is_checked));
         // If an input has changed since the search, the next round decides again.
         if inputs.len() < self.inputs.len() {
             return Ok(());
         }
-        let Some((scope, blocks)) = merged_scope(query, &inputs, self.tier) else {
+        let Some((scope, blocks)) = merged_scope(query, &inputs, self.tier, checked_before) else {
             return Ok(());
         };
         match self.write(query, &inputs, scope, &blocks) {
@@ -65,7 +70,7 @@ impl RollupMerge {
             file_bytes,
             level_memory_bytes: query.context.memory_limit() / 2,
         };
-        let (mut header, mut file) = merge_rollups(&files, scope, limits)?;
+        let (mut header, mut file) = merge_rollups(&files, &RollupCorrection::default(), scope, limits)?;
         if header.contents.is_none() && self.tier == RollupTier::Base {
             // In a higher tier, the empty result prevents another attempt without replacing the inputs.
             let tier = RollupTier::Group;
@@ -81,6 +86,7 @@ fn merged_scope(
     query: &LeafQuery,
     inputs: &[Arc<Rollup>],
     tier: RollupTier,
+    checked_before: BlockId,
 ) -> Option<(RollupScope, Vec<Arc<StoredBlock>>)> {
     let resolver = BlockResolver::new(query);
     let mut scope = inputs.first()?.scope.clone();
@@ -88,20 +94,17 @@ fn merged_scope(
     let mut blocks = Vec::new();
     let mut partners = Vec::new();
     for Rollup { scope: input, .. } in inputs.iter().map(Arc::as_ref) {
-        scope.starts = TimeRange::new(
-            scope.starts.start.min(input.starts.start),
-            scope.starts.end.max(input.starts.end),
-        );
+        scope.starts = scope.starts.hull(input.starts);
         blocks.extend(resolver.find_all(&input.blocks)?);
-        if let (Some(context), Some(input)) = (&mut scope.context, &input.context) {
-            partners.extend(resolver.find_all(&input.partners)?);
-            context.first_unseen_block = context.first_unseen_block.min(input.first_unseen_block);
+        if let Some(context) = &input.context {
+            partners.extend(resolver.find_all(&context.partners)?);
         }
     }
     scope.blocks = block_versions(query, &blocks);
     if let Some(mut context) = scope.context.take() {
         partners.retain(|partner| !scope.blocks.keys().contains((partner.day, partner.location)));
         context.partners = block_versions(query, &partners);
+        context.first_unseen_block = checked_before;
         context.surroundings = resolver.surroundings(&scope, &partners);
         scope.context = Some(context);
     }

@@ -3,7 +3,6 @@
 
 use super::coverage::{FoldedRows, RemainingRows, covers, overlapping};
 use super::plan::{CellFunction, RollupPlan};
-use crate::store::RollupFile;
 use common_model::time::TimeRange;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::rollup::{
@@ -22,7 +21,7 @@ pub(super) struct LoadedRollup {
 /// Reads the rows that start in the `wanted` ranges, which are in ascending order. Returns `None` if the rollup has
 /// nothing that the plan can use.
 pub(super) fn load(
-    file: &RollupFile,
+    file: &impl SectionReader,
     contents: &RollupContents,
     tier: RollupTier,
     plan: &RollupPlan,
@@ -77,7 +76,7 @@ pub(super) fn load(
 
 /// Returns the services that the plan's filter may match, but whose rows are not in its projection.
 fn missing_services(
-    file: &RollupFile,
+    file: &impl SectionReader,
     contents: &RollupContents,
     plan: &RollupPlan,
 ) -> Result<Vec<Vec<u8>>, StorageError> {
@@ -93,7 +92,7 @@ fn missing_services(
     Ok(services)
 }
 
-fn read_cells(file: &RollupFile, interval: &RollupInterval, plan: &RollupPlan) -> Result<Cells, StorageError> {
+fn read_cells(file: &impl SectionReader, interval: &RollupInterval, plan: &RollupPlan) -> Result<Cells, StorageError> {
     let mut cells = Cells::read(file, interval, CellDetail::Counts)?;
     for (index, sections) in interval.measures.iter().enumerate() {
         let mut measure = Measure::default();

@@ -2,9 +2,8 @@
 
 use super::schedule::{ReadyBlock, TopRollup, group_blocks, plan_merges};
 use super::validity::{self, BlockResolver, block_version};
-use crate::leaf::aggregate::graph::CHILD_SEARCH_MARGIN;
 use crate::leaf::query::LeafQuery;
-use crate::store::{BLOCK_ROWS, PartitionView, Rollup, RollupStore};
+use crate::store::{BLOCK_ROWS, PartitionView, Rollup, RollupStore, TenantBlocks};
 use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
 use common_model::time::UnixNanos;
@@ -18,8 +17,8 @@ use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::StoredBlock;
 use vtstorage_format::rollup::{BlockBitmap, BlockVersion, RollupKind, RollupTier};
 
-/// Calls are rolled up once the store has spans that are this much newer, so that few spans arrive late for them.
-const CALL_DELAY: Duration = CHILD_SEARCH_MARGIN.saturating_add(Duration::from_secs(300));
+/// Opening a block costs at least as much as scanning this many spans.
+const MIN_SPANS_PER_BLOCK: u64 = 1_000;
 
 /// A block of this size counts as full even with few rows, because the store merges by size too.
 const MIN_FULL_BLOCK_BYTES: u64 = 1 << 20;
@@ -87,6 +86,13 @@ impl PartitionState {
     }
 }
 
+/// Returns what a scan of a tenant's blocks costs, for comparison with `--rollups.minSpans`. A small tenant may have a
+/// few spans in each block of a busy one.
+pub(super) fn scan_cost_in_spans(totals: &[TenantBlocks]) -> u64 {
+    let cost = |total: &TenantBlocks| total.rows.max(total.blocks as u64 * MIN_SPANS_PER_BLOCK);
+    totals.iter().map(cost).sum()
+}
+
 /// True if the store is not expected to merge the block with others.
 fn is_full(block: &StoredBlock) -> bool {
     block.summary.rows >= BLOCK_ROWS / 2 || block.summary.bytes >= MIN_FULL_BLOCK_BYTES
@@ -128,13 +134,6 @@ impl WorkSearch {
         }
         for view in query.view.partitions_within(query.plan.range).rev() {
             self.find_uncovered(query, view, &mut partitions, &mut found);
-        }
-        let is_receiving = query.heads().next().is_some() || partitions.values().any(|partition| partition.is_growing);
-        if self.kind == RollupKind::Calls && is_receiving {
-            let last_ready = self.newest_start(query).saturating_sub(CALL_DELAY);
-            for partition in partitions.values_mut() {
-                partition.ready.retain(|block| block.last_start <= last_ready.0);
-            }
         }
         // Without a delay, the caller wants every block covered now.
         for head in query.heads().filter(|_| !self.delay.is_zero()) {
@@ -180,7 +179,7 @@ impl WorkSearch {
         found: &mut FoundWork,
     ) {
         let totals = view.blocks.of_tenant(query.tenant());
-        if totals.iter().map(|total| total.rows).sum::<u64>() < self.store.config.rollups_min_spans {
+        if scan_cost_in_spans(totals) < self.store.config.rollups_min_spans {
             return;
         }
         let mut block_counts: BTreeMap<Epoch, usize> = BTreeMap::new();
@@ -219,12 +218,5 @@ impl WorkSearch {
                 found.uncovered_since.insert(key, since);
             }
         }
-    }
-
-    /// Returns the latest start in the tenant's blocks. A sender with a wrong clock cannot move it beyond the present.
-    fn newest_start(&self, query: &LeafQuery) -> UnixNanos {
-        let mut blocks = query.view.blocks_newest_first(query.tenant(), query.plan.range);
-        let newest = blocks.next().map(|block| block.summary.max_start);
-        UnixNanos(newest.unwrap_or_default()).min(self.now)
     }
 }

@@ -75,6 +75,13 @@ pub(super) fn dimensions(configured: &[Column]) -> Vec<Column> {
     all
 }
 
+/// Returns the dimensions of [`Projection::Services`].
+pub(super) fn common_dimensions() -> Vec<Column> {
+    let mut common = dimensions(&[]);
+    common.truncate(COMMON_DIMENSIONS);
+    common
+}
+
 impl SpanSeries {
     /// Returns the number of the series, which has a value for each dimension.
     fn number<const N: usize>(mut self, builder: &mut RollupBuilder<N>) -> Result<u32, StorageError> {
@@ -177,7 +184,7 @@ pub(super) fn depends_only_on(filter: &SpanFilter, dimensions: &[Column]) -> boo
 }
 
 /// Returns a filter on these dimensions alone that matches at least the spans that `filter` does.
-fn relax(filter: &SpanFilter, dimensions: &[Column]) -> SpanFilter {
+pub(super) fn relax(filter: &SpanFilter, dimensions: &[Column]) -> SpanFilter {
     let relaxed = |filter: &SpanFilter| relax(filter, dimensions);
     match filter {
         SpanFilter::And(filters) => filters.iter().map(relaxed).fold(SpanFilter::All, SpanFilter::and),
@@ -188,11 +195,14 @@ fn relax(filter: &SpanFilter, dimensions: &[Column]) -> SpanFilter {
 }
 
 pub(super) fn folded_series_test(filter: &SpanFilter) -> Option<Box<FoldedSeriesTest>> {
-    let mut common = dimensions(&[]);
-    common.truncate(COMMON_DIMENSIONS);
-    let relaxed = relax(filter, &common).compile().ok()?;
+    series_test(filter, common_dimensions())
+}
+
+/// Returns a test that is false for a series with these dimensions if `filter` matches none of its spans.
+pub(super) fn series_test(filter: &SpanFilter, dimensions: Vec<Column>) -> Option<Box<FoldedSeriesTest>> {
+    let relaxed = relax(filter, &dimensions).compile().ok()?;
     Some(Box::new(move |key| {
-        SpanSeries::from_key(key).is_none_or(|series| eval::matches(&relaxed, &series.representative(&common)))
+        SpanSeries::from_key(key).is_none_or(|series| eval::matches(&relaxed, &series.representative(&dimensions)))
     }))
 }
 
@@ -350,9 +360,24 @@ pub(super) fn series_numbers<const N: usize>(
     durations: &[u64],
     builder: &mut RollupBuilder<N>,
 ) -> Result<Vec<u32>, StorageError> {
+    let weights = weighted_rows(query, source, matched.rows)?.into_iter().collect();
+    let (series, indexes) = distinct_series(source, matched, dimensions, durations, &weights)?;
+    let numbers = series.into_iter().map(|series| series.number(builder));
+    let numbers: Vec<u32> = numbers.collect::<Result<_, _>>()?;
+    Ok(indexes.iter().map(|index| numbers[*index as usize]).collect())
+}
+
+/// Returns the distinct series of the matched rows, and the index of each row's series among them. `durations` may be
+/// empty, and `weights` has the rows with a weight.
+pub(super) fn distinct_series(
+    source: &mut dyn RowSource,
+    matched: &MatchedRows<'_>,
+    dimensions: &[Column],
+    durations: &[u64],
+    weights: &HashMap<u32, RowWeight>,
+) -> Result<(Vec<SpanSeries>, Vec<u32>), StorageError> {
     let loaded = LoadedColumns::load(source, dimensions, matched.rows)?;
     let roots = source.root_rows(matched.rows)?;
-    let weights: HashMap<u32, RowWeight> = weighted_rows(query, source, matched.rows)?.into_iter().collect();
     let row_numbers: Vec<u32> = matched.rows.iter().collect();
     let mut coded = Vec::new();
     // Most dimensions are absent from a block, and each column costs a pass over the rows.
@@ -362,9 +387,11 @@ pub(super) fn series_numbers<const N: usize>(
     coded.push(codes_without_values(
         row_numbers.iter().map(|row| roots.contains(*row).into()),
     ));
-    coded.push(codes_without_values(
-        durations.iter().map(|duration| (*duration > 0).into()),
-    ));
+    if !durations.is_empty() {
+        coded.push(codes_without_values(
+            durations.iter().map(|duration| (*duration > 0).into()),
+        ));
+    }
     if !weights.is_empty() {
         let mut codes = HashMap::new();
         coded.push(codes_without_values(row_numbers.iter().map(|row| {
@@ -373,19 +400,17 @@ pub(super) fn series_numbers<const N: usize>(
         })));
     }
     let tuples = CodeTuples::new(&coded, matched.len);
-    let mut numbers = Vec::with_capacity(tuples.first_positions.len());
-    for position in tuples.first_positions {
+    let series = tuples.first_positions.into_iter().map(|position| {
         let row_number = row_numbers[position];
         let row = loaded.row(row_number);
-        let series = SpanSeries {
+        SpanSeries {
             values: dimensions.iter().map(|column| row.first(column)).collect(),
             is_root: roots.contains(row_number),
-            has_duration: durations[position] > 0,
+            has_duration: durations.get(position).is_some_and(|duration| *duration > 0),
             weight: weights.get(&row_number).copied().unwrap_or_default(),
-        };
-        numbers.push(series.number(builder)?);
-    }
-    Ok(tuples.row_tuples.iter().map(|tuple| numbers[*tuple as usize]).collect())
+        }
+    });
+    Ok((series.collect(), tuples.row_tuples))
 }
 
 /// Returns a column that serves only to tell rows apart.

@@ -1,7 +1,9 @@
 //! Compares the results of plans with and without rollups, on the same view of a real store.
 
+mod dimensions;
 mod errors;
 mod huge_trace;
+mod late_spans;
 mod merges;
 mod rebalancing;
 
@@ -178,6 +180,11 @@ async fn run(
 
 /// Asserts that rollups do not change the result, and returns the number of rows that came from them.
 async fn compare(engine: &Engine, plan: &QueryPlan, extent: &Extent) -> u64 {
+    compare_within(engine, plan, extent, 0.0).await
+}
+
+/// Like [`compare`], with a relative tolerance for the quantiles 0 and 1.
+async fn compare_within(engine: &Engine, plan: &QueryPlan, extent: &Extent, extremes_tolerance: f64) -> u64 {
     let mut rollup_rows = 0;
     for extrapolates in [false, true] {
         let options = PlanOptions {
@@ -198,19 +205,22 @@ async fn compare(engine: &Engine, plan: &QueryPlan, extent: &Extent) -> u64 {
         assert_eq!(scanned, rolled_up, "{plan:?}");
         for ((key, expected), actual) in expected.into_iter().zip(actual.into_values()) {
             for (expected, actual) in expected.into_iter().zip(actual) {
-                assert!(is_equivalent(&expected, &actual), "{key} of {plan:?}");
+                assert!(
+                    is_equivalent(&expected, &actual, extremes_tolerance),
+                    "{key} of {plan:?}"
+                );
             }
         }
     }
     rollup_rows
 }
 
-fn is_equivalent(expected: &State, actual: &State) -> bool {
+fn is_equivalent(expected: &State, actual: &State, extremes_tolerance: f64) -> bool {
     match (expected, actual) {
         (State::Quantile(expected), State::Quantile(actual)) => {
             let is_close = |phi: f64| {
                 let [expected, actual] = [expected, actual].map(|state| state.text(phi).parse().unwrap_or(0.0f64));
-                let tolerance = if phi.fract() == 0.0 { 0.0 } else { 0.01 };
+                let tolerance = if phi.fract() == 0.0 { extremes_tolerance } else { 0.01 };
                 (expected - actual).abs() <= expected * tolerance
             };
             expected.count() == actual.count() && [0.0, 0.3, 0.5, 0.95, 0.99, 1.0].into_iter().all(is_close)
@@ -467,43 +477,14 @@ async fn plans_that_need_more_than_a_series_has_are_scanned() {
             vec![key(Column::span("peer.service"), None, 0.0)],
             count(),
         ),
-        aggregation(SpanFilter::All, vec![time_key(MINUTE / 2, 0)], count()),
+        aggregation(SpanFilter::All, vec![time_key(MINUTE / 6, 0)], count()),
         QueryPlan {
-            filter: SpanFilter::without_parent(),
+            filter: SpanFilter::Test(Column::span("route"), Predicate::Exists),
             ..graph_plan()
         },
     ] {
         assert_eq!(compare(&engine, &plan, &extent).await, 0, "{plan:?}");
     }
-}
-
-#[tokio::test]
-async fn a_late_server_span_completes_a_call_of_a_rollup() {
-    let dir = tempfile::tempdir().unwrap();
-    let engine = filled_store(dir.path()).await;
-    let extent = Extent::all(SLOTS);
-    build_rollups(&engine, &extent).await;
-    // Late spans of other traces leave the rollups in use.
-    write_spans(&engine, &trace(TRACES.end)).await;
-    assert!(compare(&engine, &graph_plan(), &extent).await > 0);
-    engine.force_flush().await.unwrap();
-    assert!(compare(&engine, &graph_plan(), &extent).await > 0);
-
-    let late: Vec<Span> = TRACES
-        .filter(|number| is_late(*number))
-        .map(|number| trace(number)[2].clone())
-        .collect();
-    write_spans(&engine, &late[..10]).await;
-    assert_eq!(compare(&engine, &graph_plan(), &extent).await, 0);
-    assert!(compare(&engine, &count_plan(), &extent).await > 0);
-    engine.force_flush().await.unwrap();
-    assert_eq!(compare(&engine, &graph_plan(), &extent).await, 0);
-    drop(engine);
-
-    let engine = open(dir.path(), &FLAGS);
-    assert_eq!(compare(&engine, &graph_plan(), &extent).await, 0);
-    build_rollups(&engine, &extent).await;
-    assert!(compare(&engine, &graph_plan(), &extent).await > 0);
 }
 
 #[tokio::test]

@@ -1,9 +1,8 @@
 //! Finds the rollups that were computed from exactly the data that a query sees.
 
 use super::hidden_epochs::EpochPeriods;
-use super::late_spans;
 use super::spans::encode;
-use crate::leaf::aggregate::graph::CHILD_SEARCH_MARGIN;
+use crate::leaf::fragments::with_margin;
 use crate::leaf::query::LeafQuery;
 use crate::store::{PartitionView, Rollup, RollupIndex, RollupStore, RollupTree, RollupTreeKey};
 use common_model::date::Date;
@@ -12,7 +11,6 @@ use common_plan::schedule::maybe_yield;
 use hashbrown::HashMap;
 use std::cell::OnceCell;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockLocation, StoredBlock};
@@ -20,7 +18,7 @@ use vtstorage_format::rollup::{BlockKey, BlockVersion, RollupKind, RollupScope, 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 /// Returns the valid rollups in the partitions of the query's time range. Each comes before those of lower tiers that
-/// have its blocks.
+/// have its blocks. Those of calls may still need a correction for [late spans](super::late_spans).
 pub(super) fn valid_rollups(
     query: &LeafQuery,
     store: &RollupStore,
@@ -34,17 +32,8 @@ pub(super) fn valid_rollups(
             valid.extend(tree.rollups().cloned());
         }
     }
-    let outdated = resolver.outdated_calls(&index, valid.iter())?;
-    valid.retain(|rollup| !outdated.contains(&rollup.number));
+    valid.retain(|rollup| resolver.has_same_context(&index, rollup));
     Ok(valid)
-}
-
-/// Returns the time range in which other spans of the traces in `starts` are expected.
-pub(super) fn with_margin(starts: TimeRange) -> TimeRange {
-    TimeRange::new(
-        starts.start.saturating_sub(CHILD_SEARCH_MARGIN),
-        starts.end.saturating_add(CHILD_SEARCH_MARGIN),
-    )
 }
 
 /// Returns a hash of the state of the other partitions close to `starts`. It changes when spans appear in them
@@ -94,7 +83,7 @@ impl<'q> BlockResolver<'q> {
     }
 
     /// Returns the rollups of a partition that counted exactly the rows that the query sees in their blocks, or `None`
-    /// if the partition has no rollups. Those of calls may still be [outdated](Self::outdated_calls).
+    /// if the partition has no rollups. Those of calls also need [the same context](Self::has_same_context).
     pub(super) fn tree(
         &self,
         store: &RollupStore,
@@ -154,23 +143,11 @@ impl<'q> BlockResolver<'q> {
         tree
     }
 
-    /// Returns the numbers of the rollups of calls for which the other spans of their traces have changed.
-    pub(super) fn outdated_calls<'r>(
-        &self,
-        index: &RollupIndex,
-        rollups: impl Iterator<Item = &'r Arc<Rollup>>,
-    ) -> Result<BTreeSet<u64>, StorageError> {
-        let of_calls = rollups.filter(|rollup| rollup.scope.context.is_some());
-        let (unchanged, changed): (Vec<&Rollup>, Vec<&Rollup>) = of_calls.map(Arc::as_ref).partition(|rollup| {
-            let earlier = index.earlier_versions(rollup.number).map(Arc::as_ref);
-            let mut versions = std::iter::once(*rollup).chain(earlier);
-            versions.any(|version| version.scope.blocks == rollup.scope.blocks && self.has_context(&version.scope))
-        });
-        let mut outdated: BTreeSet<u64> = changed.iter().map(|rollup| rollup.number).collect();
-        if !unchanged.is_empty() {
-            outdated.extend(late_spans::outdated_rollups(self.query, &unchanged, index)?);
-        }
-        Ok(outdated)
+    /// False for a rollup of calls if the other spans that it has seen of its traces have changed.
+    pub(super) fn has_same_context(&self, index: &RollupIndex, rollup: &Rollup) -> bool {
+        let earlier = index.earlier_versions(rollup.number).map(Arc::as_ref);
+        let mut versions = std::iter::once(rollup).chain(earlier);
+        versions.any(|version| version.scope.blocks == rollup.scope.blocks && self.has_context(&version.scope))
     }
 
     fn has_context(&self, scope: &RollupScope) -> bool {

@@ -313,6 +313,33 @@ fn a_child_shortly_after_the_range_is_paired_with_its_client() {
 }
 
 #[test]
+fn a_child_shortly_after_the_range_is_paired_with_a_client_at_its_start() {
+    let mut store = FakeStore::default();
+    let gap = 2 * HOUR;
+    traces(0..5, NOON, gap).into_iter().for_each(|spans| store.flush(spans));
+    store.check(between(NOON, NOON + 2 * gap - 300 * SECOND));
+}
+
+#[test]
+fn a_client_in_the_heads_is_paired_with_a_child_hours_later() {
+    let mut store = FakeStore::default();
+    let [shop, cart, stock] = traces(0..100, NOON, HOUR);
+    store.flush([cart, stock].concat());
+    store.head = shop;
+    store.check(TimeRange::ALL);
+}
+
+#[test]
+fn a_few_early_traces_are_looked_up_instead_of_widening_the_window() {
+    let mut store = FakeStore::default();
+    let [shop, cart, stock] = traces(0..1, NOON - 3 * HOUR, 1);
+    store.flush([cart, stock].concat());
+    store.flush([shop, traces(1..100, NOON, 1).concat()].concat());
+    // One lookup is for the early trace, and the others for its fragment without a root.
+    assert!(store.check(TimeRange::ALL).index_lookups <= 3);
+}
+
+#[test]
 fn cached_calls_belong_to_one_extent() {
     let store = FakeStore::with_split_traces(6, 40);
     for slots in [0..2, 2..4, 0..4] {
@@ -347,7 +374,7 @@ fn a_trace_that_never_ends_does_not_link_all_of_its_blocks() {
     let [shop, cart, _] = trace(0, 0, 1);
     let iteration = |number: u64| {
         let id = |depth: u64| SpanId((10 * number + depth).to_be_bytes());
-        let start = UnixNanos(NOON + number * 130 * SECOND);
+        let start = UnixNanos(NOON + number * 1_300 * SECOND);
         let client = Span {
             span_id: id(1),
             start,
@@ -371,6 +398,6 @@ fn a_trace_that_never_ends_does_not_link_all_of_its_blocks() {
     store.head = iteration(300);
 
     assert_eq!(store.check(TimeRange::ALL).blocks_scanned, 300);
-    // Only the block with the root shares the trace with the heads.
-    assert_eq!(store.check(TimeRange::ALL).blocks_scanned, 1);
+    // No block depends on the heads, so the calls of all are cached.
+    assert_eq!(store.check(TimeRange::ALL).blocks_scanned, 0);
 }

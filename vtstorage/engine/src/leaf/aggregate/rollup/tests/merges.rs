@@ -53,6 +53,11 @@ async fn build_tiers(engine: &Arc<Engine>, tiers: [RollupTier; 2]) {
     let view = engine.view();
     let blocks: Vec<BlockVersion> = view.blocks().map(|block| BlockVersion::new(block, &[])).collect();
     assert_eq!(blocks.len(), 3);
+    // A round of maintenance does this before it merges rollups of calls.
+    engine
+        .rollups()
+        .set_checked_before(engine.first_unseen_block())
+        .unwrap();
     for kind in KINDS {
         let mut merged = build(engine, kind, BuildInputs::Blocks(vec![blocks[0]])).await;
         for (block, tier) in blocks[1..].iter().zip(tiers) {
@@ -112,9 +117,9 @@ async fn a_higher_tier_answers_alone_except_for_the_names_of_a_folded_service() 
     assert_eq!(compare(&engine, &names_of("cart"), &extent).await, 0);
     assert!(compare(&engine, &graph_plan(), &extent).await > 0);
 
-    // A late span outdates the calls of a higher tier too.
+    // A late span corrects the calls of a higher tier too.
     let [_, _, mut late] = trace(1);
     late.span_id = SpanId([9; 8]);
     write_spans(&engine, &[late]).await;
-    assert_eq!(compare(&engine, &graph_plan(), &extent).await, 0);
+    assert_eq!(compare(&engine, &graph_plan(), &extent).await, 2 * TRACE_COUNT);
 }

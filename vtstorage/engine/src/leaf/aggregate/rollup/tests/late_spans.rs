@@ -1,0 +1,148 @@
+//! Rollups of calls after spans of their traces have arrived late.
+
+use super::*;
+
+/// Like [`compare`]. The shortest and the longest duration may be estimates, because calls were removed from cells.
+async fn compare_corrected(engine: &Engine, extent: &Extent) -> u64 {
+    let by_minute = ServiceGraphQuery {
+        by: vec![CallKey {
+            side: CallSide::Call,
+            key: time_key(MINUTE, 0),
+        }],
+        functions: vec![CallFunction::Calls, CallFunction::Time(CallSide::Client)],
+    };
+    let by_minute = QueryPlan {
+        range: TimeRange::new(UnixNanos(first_start() + MINUTE / 3), TODAY.end()),
+        ..plan(SpanFilter::All, QueryShape::ServiceGraph(by_minute))
+    };
+    compare(engine, &by_minute, extent).await;
+    compare_within(engine, &graph_plan(), extent, 0.012).await
+}
+
+fn call_rollups(engine: &Engine) -> Vec<u64> {
+    Vec::from_iter(engine.rollups().numbers(TenantId(0), RollupKind::Calls))
+}
+
+/// Restarts the store, which would otherwise merge its recent blocks with new ones that have the same traces.
+fn reopen(engine: Arc<Engine>, dir: &tempfile::TempDir) -> Arc<Engine> {
+    drop(engine);
+    open(dir.path(), &FLAGS)
+}
+
+fn late_servers() -> Vec<Span> {
+    let late = TRACES.filter(|number| is_late(*number));
+    late.map(|number| trace(number)[2].clone()).collect()
+}
+
+#[tokio::test]
+async fn a_late_server_span_replaces_the_unanswered_call_of_a_rollup() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = reopen(filled_store(dir.path()).await, &dir);
+    let extent = Extent::all(SLOTS);
+    build_rollups(&engine, &extent).await;
+    let all_rows = compare(&engine, &graph_plan(), &extent).await;
+    let late = late_servers();
+
+    write_spans(&engine, &late[..10]).await;
+    assert_eq!(compare_corrected(&engine, &extent).await, all_rows - 10);
+    engine.force_flush().await.unwrap();
+    assert_eq!(compare_corrected(&engine, &extent).await, all_rows - 10);
+
+    let engine = reopen(engine, &dir);
+    assert_eq!(compare_corrected(&engine, &extent).await, all_rows - 10);
+    // A stored correction is applied once, also beside the next one and after a restart.
+    build_rollups(&engine, &extent).await;
+    assert_eq!(compare_corrected(&engine, &extent).await, all_rows);
+    write_spans(&engine, &late[10..30]).await;
+    assert_eq!(compare_corrected(&engine, &extent).await, all_rows - 20);
+    drop(engine);
+    std::fs::remove_file(dir.path().join("data/rollups/checked")).unwrap();
+    let engine = open(dir.path(), &FLAGS);
+    assert_eq!(compare_corrected(&engine, &extent).await, all_rows - 20);
+}
+
+#[tokio::test]
+async fn late_spans_that_change_no_call_leave_the_rollup_as_it_is() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = reopen(filled_store(dir.path()).await, &dir);
+    let extent = Extent::all(SLOTS);
+    build_rollups(&engine, &extent).await;
+    let all_rows = compare(&engine, &graph_plan(), &extent).await;
+    let built = call_rollups(&engine);
+    let internal_child = |number| {
+        let [root, ..] = trace(number);
+        Span {
+            span_id: SpanId([9; 8]),
+            parent_span_id: Some(root.span_id),
+            kind: SpanKind::INTERNAL,
+            ..root
+        }
+    };
+    // More new traces than are looked up in the index.
+    let mut spans: Vec<Span> = (TRACES.end..TRACES.end + 1_500).flat_map(trace).collect();
+    spans.extend((0..100).map(internal_child));
+    write_spans(&engine, &spans).await;
+    assert_eq!(compare(&engine, &graph_plan(), &extent).await, all_rows);
+    engine.force_flush().await.unwrap();
+    assert_eq!(compare(&engine, &graph_plan(), &extent).await, all_rows);
+    build_rollups(&engine, &extent).await;
+    assert!(call_rollups(&engine).starts_with(&built));
+}
+
+/// Each span of each trace arrives in one of several waves, so every combination of late parents and children occurs.
+#[tokio::test]
+async fn rollups_equal_scans_after_each_wave_of_late_spans() {
+    const WAVES: u64 = 4;
+    let dir = tempfile::tempdir().unwrap();
+    let mut engine = open(dir.path(), &FLAGS);
+    let extent = Extent::for_slots(SLOTS, (0..12).map(Slot).collect());
+    let wave_of = |span: &Span| {
+        let hash = xxh3_64_with_seed(&span.trace_id.0, span.span_id.0[0].into());
+        (hash % 16).saturating_sub(16 - WAVES)
+    };
+    let spans: Vec<Span> = (0..1_500).flat_map(trace).collect();
+    for wave in 0..WAVES {
+        let arriving: Vec<Span> = spans.iter().filter(|span| wave_of(span) == wave).cloned().collect();
+        write_spans(&engine, &arriving).await;
+        assert_eq!(compare_corrected(&engine, &extent).await > 0, wave > 0);
+        engine.force_flush().await.unwrap();
+        assert_eq!(compare_corrected(&engine, &extent).await > 0, wave > 0);
+        build_rollups(&engine, &extent).await;
+        assert!(compare_corrected(&engine, &extent).await > 0);
+        engine = reopen(engine, &dir);
+    }
+}
+
+#[tokio::test]
+async fn a_rollup_is_built_again_if_most_of_its_traces_have_late_spans() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &FLAGS);
+    let extent = Extent::all(SLOTS);
+    let spans = (0..1_500).flat_map(trace);
+    let (late, early): (Vec<Span>, Vec<Span>) = spans.partition(|span| span.span_id == SpanId([3; 8]));
+    write_spans(&engine, &early).await;
+    engine.force_flush().await.unwrap();
+    build_rollups(&engine, &extent).await;
+    let engine = reopen(engine, &dir);
+    write_spans(&engine, &late).await;
+    engine.force_flush().await.unwrap();
+    assert_eq!(compare(&engine, &graph_plan(), &extent).await, 0);
+    build_rollups(&engine, &extent).await;
+    assert_eq!(compare(&engine, &graph_plan(), &extent).await, 3_000);
+}
+
+#[tokio::test]
+async fn a_merge_of_a_partner_with_late_spans_does_not_count_a_change_twice() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = filled_store(dir.path()).await;
+    let extent = Extent::all(SLOTS);
+    build_rollups(&engine, &extent).await;
+    for late in late_servers().chunks(200) {
+        write_spans(&engine, late).await;
+        engine.force_flush().await.unwrap();
+        build_rollups(&engine, &extent).await;
+        compare_corrected(&engine, &extent).await;
+        engine.force_merge().await.unwrap();
+        compare_corrected(&engine, &extent).await;
+    }
+}

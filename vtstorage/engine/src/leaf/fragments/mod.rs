@@ -1,0 +1,374 @@
+//! Finds the *fragments* of many traces: their rows in each block and in the heads.
+//!
+//! Reading the trace ids of a block costs a few nanoseconds per trace, while a lookup in the trace index costs more than
+//! finding all calls of a trace. So the blocks of a time *window* are read, and only the traces without a root in it are
+//! looked up. A span starts after its ancestors, so if the root starts in the window, all ancestors do.
+
+mod hashes;
+mod prefixes;
+mod wanted;
+
+pub(super) use hashes::TraceHashes;
+pub(super) use wanted::WantedTraces;
+
+use super::fanout::map_in_parallel;
+use super::query::LeafQuery;
+use common_model::date::Date;
+use common_model::invariant::DebugUnwrap;
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::{CaveatReason, QueryContext};
+use common_plan::query::graph::CHILD_SEARCH_MARGIN;
+use common_plan::schedule::maybe_yield;
+use hashbrown::{HashMap, HashSet};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::{BlockId, BlockRows, StoredBlock};
+use vtstorage_format::rows::{RowSet, RowSource as _};
+
+/// Describes this work in memory limit errors.
+const MEMORY_PURPOSE: &str = "finding the spans of traces";
+
+/// Approximate memory of one trace in the tables of a search and of its caller, without its fragments.
+const TRACE_BYTES: usize = 56;
+
+/// A search has at most this many traces, which may take `1 / MEMORY_LIMIT_DIVISOR` of the query's memory limit.
+const MAX_TRACES_PER_SEARCH: usize = 1 << 17;
+const MEMORY_LIMIT_DIVISOR: usize = 8;
+/// A smaller block counts as this many traces, because callers also keep some state per block.
+const MIN_TRACES_PER_BLOCK: usize = 512;
+
+/// Number of traces per index lookup.
+const TRACES_PER_LOOKUP: usize = 1 << 10;
+
+/// A trace in more blocks than this, such as that of an endless loop, would make each search read all of them. Only
+/// its fragments in the window are found, and the earliest one, which has the root.
+const MAX_BLOCKS_PER_TRACE: usize = 256;
+const ENDLESS_TRACE: &str =
+    "a trace is spread over too many blocks: calls between its spans may be missing if these start far apart";
+
+/// Returns the time range in which the other spans of the traces in `starts` are expected.
+pub(super) fn with_margin(starts: TimeRange) -> TimeRange {
+    TimeRange::new(
+        starts.start.saturating_sub(CHILD_SEARCH_MARGIN),
+        starts.end.saturating_add(CHILD_SEARCH_MARGIN),
+    )
+}
+
+/// Returns the number of traces that one search may have.
+pub(super) fn max_traces_per_search(query: &LeafQuery) -> usize {
+    (query.context.memory_limit() / MEMORY_LIMIT_DIVISOR / TRACE_BYTES).clamp(1, MAX_TRACES_PER_SEARCH)
+}
+
+/// Divides `blocks` into runs whose traces fit into one search.
+pub(super) fn blocks_per_search<'b>(
+    query: &LeafQuery,
+    mut blocks: &'b [Arc<StoredBlock>],
+) -> impl Iterator<Item = &'b [Arc<StoredBlock>]> + use<'b> {
+    let max_traces = max_traces_per_search(query);
+    std::iter::from_fn(move || {
+        let sizes = (blocks.iter()).map(|block| MIN_TRACES_PER_BLOCK.max(block.summary.traces as usize));
+        let run;
+        (run, blocks) = blocks.split_at(fitting_prefix_len(sizes, max_traces));
+        (!run.is_empty()).then_some(run)
+    })
+}
+
+/// Returns the number of leading items whose total size is at most `limit`. The first item is always included, so that
+/// the caller makes progress.
+pub(super) fn fitting_prefix_len(sizes: impl Iterator<Item = usize>, limit: usize) -> usize {
+    let mut total = 0;
+    let fitting = sizes.enumerate().take_while(|(index, size)| {
+        total += size;
+        *index == 0 || total <= limit
+    });
+    fitting.count()
+}
+
+/// Consecutive spans of one trace in a source.
+#[derive(Clone)]
+pub(super) struct TraceFragment {
+    /// The number of the trace among its [`TraceHashes`].
+    pub(super) trace: u32,
+    /// Row numbers in a block, or positions among loaded spans. For the heads, only the length has a meaning.
+    pub(super) spans: Range<u32>,
+}
+
+impl TraceFragment {
+    /// Returns the fragments that belong to `traces`. `fragments` must be ordered by trace.
+    pub(super) fn within<'f>(fragments: &'f [Self], traces: &Range<u32>) -> &'f [Self] {
+        let start = fragments.partition_point(|fragment| fragment.trace < traces.start);
+        let end = fragments.partition_point(|fragment| fragment.trace < traces.end);
+        fragments.get(start..end).debug_unwrap_or_default()
+    }
+}
+
+pub(super) struct BlockFragments {
+    pub(super) block: Arc<StoredBlock>,
+    /// Ordered by trace. They include superseded rows.
+    pub(super) fragments: Vec<TraceFragment>,
+}
+
+/// What a block has of the traces of a search.
+#[derive(Default)]
+struct BlockMatches {
+    fragments: Vec<TraceFragment>,
+    /// The traces whose fragment has a root span, each with the start of that fragment.
+    roots: Vec<(u32, UnixNanos)>,
+}
+
+/// The fragments of some traces in the query's extent, as far as they have been found.
+pub(super) struct FragmentSearch {
+    query: Arc<LeafQuery>,
+    pub(super) traces: Arc<TraceHashes>,
+    /// The blocks that have any of the traces.
+    pub(super) blocks: BTreeMap<(Date, BlockId), BlockFragments>,
+    /// One fragment per trace for all heads together.
+    pub(super) in_heads: Vec<TraceFragment>,
+    /// The earliest start in each of `in_heads`.
+    head_starts: Vec<UnixNanos>,
+    /// False once a block could not be read.
+    pub(super) is_complete: bool,
+    /// For each trace, the start of its latest fragment with a root span.
+    root_starts: Vec<Option<UnixNanos>>,
+    searched: HashSet<(Date, BlockId)>,
+    /// Holds the reservation for the tables above.
+    memory: QueryContext,
+}
+
+impl FragmentSearch {
+    /// Begins a search, in the heads. `hashes` may contain duplicates.
+    pub(super) fn new(query: &Arc<LeafQuery>, hashes: Vec<u64>) -> Result<Self, StorageError> {
+        let mut search = Self::in_blocks_only(query, hashes)?;
+        search.search_heads()?;
+        Ok(search)
+    }
+
+    /// Like [`Self::new`], but ignores the heads.
+    pub(super) fn in_blocks_only(query: &Arc<LeafQuery>, hashes: Vec<u64>) -> Result<Self, StorageError> {
+        let memory = query.context.scoped();
+        let traces = TraceHashes::new(hashes);
+        memory.reserve(traces.len() * TRACE_BYTES, MEMORY_PURPOSE)?;
+        Ok(Self {
+            query: query.clone(),
+            root_starts: vec![None; traces.len()],
+            traces: traces.into(),
+            blocks: BTreeMap::new(),
+            in_heads: Vec::new(),
+            head_starts: Vec::new(),
+            is_complete: true,
+            searched: HashSet::new(),
+            memory,
+        })
+    }
+
+    /// Finds the fragments of `wanted` in their windows, which must overlap, and all fragments of those traces that
+    /// begin earlier or are `distant`.
+    pub(super) fn complete<'w>(
+        query: &Arc<LeafQuery>,
+        wanted: impl Iterator<Item = &'w WantedTraces> + Clone,
+        distant: &HashSet<u64>,
+    ) -> Result<Self, StorageError> {
+        let hashes = wanted.clone().flat_map(|wanted| &wanted.hashes);
+        let mut search = Self::new(query, hashes.copied().collect())?;
+        let Some(window) = wanted.clone().map(WantedTraces::window).reduce(TimeRange::hull) else {
+            return Ok(search);
+        };
+        search.search_window(window)?;
+        let early: HashSet<u64> = wanted.flat_map(|wanted| &wanted.early).copied().collect();
+        let unresolved = search.hashes_where(|trace, hash| {
+            !search.has_root_in(trace, window) || early.contains(&hash) || distant.contains(&hash)
+        });
+        search.look_up(&unresolved, window)?;
+        Ok(search)
+    }
+
+    /// Returns the hashes of the traces whose number and hash meet a condition, in ascending order.
+    pub(super) fn hashes_where(&self, is_selected: impl Fn(u32, u64) -> bool) -> Vec<u64> {
+        let all = (0..self.traces.len() as u32).map(|trace| (trace, self.traces.hash(trace)));
+        let selected = all.filter(|(trace, hash)| is_selected(*trace, *hash));
+        selected.map(|(_, hash)| hash).collect()
+    }
+
+    pub(super) fn has_root_in(&self, trace: u32, window: TimeRange) -> bool {
+        let start = self.root_starts.get(trace as usize).copied().flatten();
+        start.is_some_and(|start| window.contains(start))
+    }
+
+    /// Returns the hashes of the traces that have a fragment after the window of another one.
+    pub(super) fn distant_traces(&self) -> Vec<u64> {
+        // For each trace, when the first of its blocks ends, and when the last one begins.
+        let mut bounds = vec![(UnixNanos::MAX, UnixNanos(0)); self.traces.len()];
+        for (fragment, start) in self.in_heads.iter().zip(&self.head_starts) {
+            bounds[fragment.trace as usize].0 = *start;
+        }
+        for BlockFragments { block, fragments } in self.blocks.values() {
+            let starts = block.summary.starts();
+            for fragment in fragments {
+                let (first_end, last_start) = &mut bounds[fragment.trace as usize];
+                *first_end = starts.end.min(*first_end);
+                *last_start = starts.start.max(*last_start);
+            }
+        }
+        self.hashes_where(|trace, _| {
+            let (first_end, last_start) = bounds[trace as usize];
+            last_start > first_end.saturating_add(CHILD_SEARCH_MARGIN)
+        })
+    }
+
+    fn search_heads(&mut self) -> Result<(), StorageError> {
+        let mut found: HashMap<u32, (u32, UnixNanos)> = HashMap::new();
+        for head in self.query.heads() {
+            maybe_yield()?;
+            for row in &head.batch.rows {
+                if let Some(trace) = self.traces.number(row.hash)
+                    && self.query.is_in_extent(head.batch.epoch, row.hash)
+                {
+                    let (spans, first_start) = found.entry(trace).or_insert((0, UnixNanos::MAX));
+                    *spans += 1;
+                    *first_start = UnixNanos(row.start).min(*first_start);
+                    let root_start = &mut self.root_starts[trace as usize];
+                    *root_start = row.parent.is_zero().then_some(UnixNanos(row.start)).max(*root_start);
+                }
+            }
+        }
+        let mut found = Vec::from_iter(found);
+        found.sort_unstable();
+        let fragment = |(trace, (spans, start))| (TraceFragment { trace, spans: 0..spans }, start);
+        (self.in_heads, self.head_starts) = found.into_iter().map(fragment).unzip();
+        Ok(())
+    }
+
+    /// Finds the fragments in the blocks that overlap `window`.
+    pub(super) fn search_window(&mut self, window: TimeRange) -> Result<(), StorageError> {
+        self.search_blocks(self.query.view.blocks_overlapping(self.query.tenant(), window))
+    }
+
+    /// Finds the fragments in `blocks`. If the traces are few, the index tells which blocks to read.
+    pub(super) fn search_blocks(&mut self, mut blocks: Vec<Arc<StoredBlock>>) -> Result<(), StorageError> {
+        let query = &self.query;
+        blocks.retain(|block| query.has_epoch(block.epoch()));
+        let Some(starts) = blocks
+            .iter()
+            .map(|block| block.summary.starts())
+            .reduce(TimeRange::hull)
+        else {
+            return Ok(());
+        };
+        // Each partition has its own index.
+        let lookups = self.traces.len() * query.view.partitions_within(starts).count();
+        if lookups < blocks.len() * query.index.lookups_per_block_scan() {
+            let mut indexed = HashSet::new();
+            for hashes in self.hashes_where(|_, _| true).chunks(TRACES_PER_LOOKUP) {
+                maybe_yield()?;
+                let found = (query.index).blocks_of_traces_within(&query.view, query.tenant(), hashes, starts)?;
+                indexed.extend(found.iter().flatten().map(|block| (block.day, block.id)));
+            }
+            blocks.retain(|block| indexed.contains(&(block.day, block.id)));
+        }
+        self.read_blocks(blocks)
+    }
+
+    /// Finds the fragments of some traces in all partitions. Of an [endless](MAX_BLOCKS_PER_TRACE) trace, it finds those
+    /// in `window`.
+    pub(super) fn look_up(&mut self, hashes: &[u64], window: TimeRange) -> Result<(), StorageError> {
+        let query = self.query.clone();
+        let mut found = BTreeMap::new();
+        for hashes in hashes.chunks(TRACES_PER_LOOKUP) {
+            maybe_yield()?;
+            let indexed = query.index.blocks_of_traces(&query.view, query.tenant(), hashes)?;
+            for (hash, mut blocks) in hashes.iter().zip(indexed) {
+                blocks.retain(|block| query.is_in_extent(block.epoch(), *hash));
+                if blocks.len() > MAX_BLOCKS_PER_TRACE {
+                    query.context.caveats().add(CaveatReason::LimitReached, ENDLESS_TRACE);
+                    let earliest = blocks.iter().map(|block| block.summary.min_start).min();
+                    blocks.retain(|block| {
+                        let starts = block.summary.starts();
+                        window.overlaps(starts.start, starts.end) || Some(starts.start.0) == earliest
+                    });
+                    self.ignore_heads_after(*hash, window.end);
+                }
+                found.extend(blocks.into_iter().map(|block| ((block.day, block.id), block)));
+            }
+        }
+        self.read_blocks(found.into_values().collect())
+    }
+
+    /// Forgets the fragment of a trace in the heads if it starts after `end`.
+    fn ignore_heads_after(&mut self, hash: u64, end: UnixNanos) {
+        let trace = self.traces.number(hash);
+        if let Ok(index) = self
+            .in_heads
+            .binary_search_by_key(&trace, |fragment| Some(fragment.trace))
+            && self.head_starts[index] > end
+        {
+            self.in_heads.remove(index);
+            self.head_starts.remove(index);
+        }
+    }
+
+    fn read_blocks(&mut self, mut blocks: Vec<Arc<StoredBlock>>) -> Result<(), StorageError> {
+        blocks.retain(|block| self.searched.insert((block.day, block.id)));
+        let shared = (self.query.clone(), self.traces.clone(), self.memory.clone());
+        let found = map_in_parallel(&self.query, blocks.clone(), move |block| {
+            let (query, traces, memory) = &shared;
+            if prefixes::rules_out(query, &block, traces)? {
+                return Ok(Some(BlockMatches::default()));
+            }
+            query.read_unrestricted_block(&block, |rows| {
+                let matches = BlockMatches::read(query, &block, rows, traces)?;
+                memory.reserve(size_of_val(matches.fragments.as_slice()), MEMORY_PURPOSE)?;
+                Ok(Some(matches))
+            })
+        })?;
+        for (block, matches) in blocks.into_iter().zip(found) {
+            self.is_complete &= matches.is_some();
+            let BlockMatches { fragments, roots } = matches.unwrap_or_default();
+            for (trace, start) in roots {
+                let root_start = &mut self.root_starts[trace as usize];
+                *root_start = Some(start).max(*root_start);
+            }
+            if !fragments.is_empty() {
+                let key = (block.day, block.id);
+                self.blocks.insert(key, BlockFragments { block, fragments });
+            }
+        }
+        Ok(())
+    }
+}
+
+impl BlockMatches {
+    fn read(
+        query: &LeafQuery,
+        block: &StoredBlock,
+        rows: &mut BlockRows<'_>,
+        traces: &TraceHashes,
+    ) -> Result<Self, StorageError> {
+        let tenant = query.tenant();
+        // The traces of a sample are the first ones of each block.
+        let sampled_rows = rows.rows_in_hash_ranges(tenant, query.filter.sampled_hash_ranges());
+        let searched_rows = sampled_rows.unwrap_or_else(|| rows.tenant_rows(tenant));
+        let mut matches = Self::default();
+        let mut matched_rows = RowSet::empty(rows.row_count());
+        let mut starts = Vec::new();
+        for found in rows.traces_in(searched_rows)? {
+            let hash = found.id.hash();
+            if let Some(trace) = traces.number(hash).filter(|_| query.is_in_extent(block.epoch(), hash)) {
+                matched_rows.insert_range(found.rows.clone());
+                let spans = found.rows;
+                matches.fragments.push(TraceFragment { trace, spans });
+                starts.push(UnixNanos(found.start));
+            }
+        }
+        if starts.is_empty() {
+            return Ok(matches);
+        }
+        matches.fragments.shrink_to_fit();
+        let root_rows = rows.root_rows(&matched_rows)?;
+        let with_starts = matches.fragments.iter().zip(starts);
+        let with_roots = with_starts.filter(|(fragment, _)| root_rows.contains_any(&fragment.spans));
+        matches.roots = with_roots.map(|(fragment, start)| (fragment.trace, start)).collect();
+        Ok(matches)
+    }
+}
