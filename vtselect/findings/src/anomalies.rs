@@ -32,6 +32,7 @@ use common_model::ids::TraceId;
 use common_model::span::SpanKind;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
+use common_plan::query::trace_sample::or_rolled_up;
 use common_plan::query::{SpanField, SpanFilter, TraceOrder};
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -54,7 +55,7 @@ pub(super) const MAX_SPANS_PER_TRACE: u64 = 5_000;
 pub(super) const MAX_LOADED_SPANS: usize = 50_000;
 /// The checks that rollups cannot answer read a [`SpanSample`] of about this many spans, from windows of this size.
 const MAX_SAMPLED_SPANS: f64 = 500_000.0;
-const MAX_WINDOW_SPANS: f64 = 400_000.0;
+const MAX_WINDOW_SPANS: f64 = 100_000.0;
 /// Notifications are evaluated all day, so they read smaller windows, and run all checks only up to this many spans.
 const MAX_NOTIFICATION_WINDOW_SPANS: f64 = 20_000.0;
 const MAX_FULL_NOTIFICATION_SPANS: f64 = 300_000.0;
@@ -143,7 +144,7 @@ fn detect_with_sample(
     let reader = &call_graph.alongside(reader);
     let queue_waits = BackgroundRead::new(reader, |reader| {
         if needs_waits {
-            read_queue_waits(&sample.restrict(reader), minutes)
+            read_queue_waits(&reader.restricted(or_rolled_up(sample.filter())), minutes)
         } else {
             Ok(None)
         }
@@ -176,7 +177,8 @@ fn detect_with_sample(
     let waits_unavailable = needs_waits && waits.is_none();
     if let Some(waits) = waits {
         let selection_factor = all_series.len().div_ceil(waits.len().max(1));
-        search.detect_in_sample(&waits, AnomalySymptom::Waiting, selection_factor)?;
+        let source = SeriesSource::SampleAndRollups { totals: &all_series };
+        search.detect_symptom(&waits, AnomalySymptom::Waiting, selection_factor, source)?;
     }
     search.detect_coincident(&all_series, &PER_SPAN_SYMPTOMS, SeriesSource::AllSpans)?;
     let mut is_sampled = is_detailed && !sample.is_complete();
@@ -252,10 +254,14 @@ fn count_coverage(all_series: &[OperationSeries], report_range: TimeRange) -> (u
 }
 
 /// The spans that a time series has counted.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum SeriesSource {
+#[derive(Clone, Copy)]
+enum SeriesSource<'s> {
     AllSpans,
     Sample,
+    /// The sample, and any other spans that rollups have counted. `totals` has the series of all spans
+    SampleAndRollups {
+        totals: &'s [OperationSeries],
+    },
 }
 
 /// A check that shares the round trips of the others.
@@ -373,14 +379,15 @@ impl AnomalySearch<'_> {
         Ok(true)
     }
 
-    fn detect_in_sample(
+    fn detect_symptom(
         &mut self,
         all_series: &[OperationSeries],
         symptom: AnomalySymptom,
         selection_factor: usize,
+        source: SeriesSource<'_>,
     ) -> Result<(), QueryError> {
-        self.detect_confirmed(all_series, &[symptom], selection_factor, SeriesSource::Sample)?;
-        self.detect_coincident(all_series, &[symptom], SeriesSource::Sample)
+        self.detect_confirmed(all_series, &[symptom], selection_factor, source)?;
+        self.detect_coincident(all_series, &[symptom], source)
     }
 
     /// Detects changes that began together with a confirmed anomaly. Less evidence is required, because the onset is
@@ -389,7 +396,7 @@ impl AnomalySearch<'_> {
         &mut self,
         all_series: &[OperationSeries],
         symptoms: &[AnomalySymptom],
-        source: SeriesSource,
+        source: SeriesSource<'_>,
     ) -> Result<(), QueryError> {
         let Some(since) = strongest_onset(&self.candidates) else {
             return Ok(());
@@ -405,7 +412,7 @@ impl AnomalySearch<'_> {
         all_series: &[OperationSeries],
         symptoms: &[AnomalySymptom],
         selection_factor: usize,
-        source: SeriesSource,
+        source: SeriesSource<'_>,
     ) -> Result<(), QueryError> {
         let weights = self.weights.clone();
         let detector = confirming_detector(all_series, selection_factor, self.report_range, &weights);
@@ -417,13 +424,11 @@ impl AnomalySearch<'_> {
         detector: AnomalyDetector<'_>,
         all_series: &[OperationSeries],
         symptoms: &[AnomalySymptom],
-        source: SeriesSource,
+        source: SeriesSource<'_>,
     ) -> Result<(), QueryError> {
         let mut found = detect_new(&detector, all_series, symptoms, &self.candidates)?;
-        if source == SeriesSource::Sample && !self.sample.is_complete() {
-            found
-                .iter_mut()
-                .for_each(|candidate| self.sample.extrapolate(candidate));
+        for candidate in &mut found {
+            self.extrapolate(candidate, all_series, source);
         }
         found.sort_by(|a, b| b.impact.total_cmp(&a.impact));
         if detector.fixed_onset.is_none() {
@@ -439,6 +444,21 @@ impl AnomalySearch<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Scales the counts of a candidate that was found in `all_series` up to all spans.
+    fn extrapolate(&self, candidate: &mut AnomalyCandidate, all_series: &[OperationSeries], source: SeriesSource<'_>) {
+        let totals = match source {
+            _ if self.sample.is_complete() => return,
+            SeriesSource::AllSpans => return,
+            SeriesSource::Sample => &[],
+            SeriesSource::SampleAndRollups { totals } => totals,
+        };
+        let is_same = |series: &&OperationSeries| series.operation == candidate.finding.operation;
+        match (all_series.iter().find(is_same), totals.iter().find(is_same)) {
+            (Some(counted), Some(all)) => self.sample.extrapolate_to(candidate, counted, all),
+            _ => self.sample.extrapolate(candidate),
+        }
     }
 
     /// Adds example spans to a candidate. Returns false if the affected spans turn out to come from too few traces.
@@ -472,10 +492,11 @@ impl AnomalySearch<'_> {
     fn check_call_counts(&mut self, all_series: &[OperationSeries]) -> Result<(), QueryError> {
         for callers in self.read_call_counts(self.sampled_reader, all_series)? {
             let known_count = self.candidates.len();
-            self.detect_in_sample(
+            self.detect_symptom(
                 std::slice::from_ref(&callers.series),
                 AnomalySymptom::Repeated,
                 all_series.len(),
+                SeriesSource::Sample,
             )?;
             for candidate in self.candidates.iter_mut().skip(known_count) {
                 callers.complete_candidate(candidate, MAX_EXAMPLES);

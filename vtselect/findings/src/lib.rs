@@ -87,6 +87,7 @@ mod trace_sample;
 mod verdict;
 mod versions;
 mod weights;
+mod window_sample;
 
 pub use anomalies::{AnomalyReport, DetectionDepth, detect_anomalies};
 pub use change_point::Proportion;
@@ -109,3 +110,4 @@ pub use verdict::{
     ComparedVersion, MeasureComparison, RequestMeasure, Verdict, VersionQuery, VersionReport, compare_versions,
 };
 pub use versions::{NewVersion, new_versions};
+pub use window_sample::{SampleSize, WindowSample};

@@ -6,6 +6,7 @@ use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
 use common_plan::contract::{CaveatReason, QueryContext, QueryError};
 use common_plan::query::states::StateList;
+use common_plan::query::trace_sample::{self, HASH_RANGES};
 use common_plan::query::traces::SummariesQuery;
 use common_plan::query::{
     AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, Predicate, QueryPlan,
@@ -20,6 +21,9 @@ use super::executor::PlanExecutor;
 use super::weights::{MeanWeight, WeightKeys};
 
 pub(super) use common_plan::query::derived::failed_filter as failed;
+
+/// Up to this many spans, [`trace_sampling_filter`] tests the trace id of each.
+const MAX_SPANS_FOR_REGEX: f64 = 500_000.0;
 
 /// Reads the spans under analysis. Its methods block, so they must run on the query thread pool.
 #[derive(Clone)]
@@ -326,7 +330,15 @@ pub(super) fn trace_sampling_filter(total_spans: f64, max_spans: usize) -> (Span
     if bits == 0 {
         return (SpanFilter::All, 1.0);
     }
-    let suffix_match = Predicate::Text(TextMatch::Regex(trailing_zero_bits_regex(bits).into()));
-    let filter = SpanFilter::Test(Column::Field(SpanField::TraceId), suffix_match);
+    // The first hash range spares storage most rows of each block. Nodes of earlier releases do not know it, so it is
+    // used only where that matters.
+    let hash_bits = HASH_RANGES.ilog2();
+    let (by_hash, id_bits) = if bits > hash_bits && total_spans > MAX_SPANS_FOR_REGEX {
+        (trace_sample::filter(1), bits - hash_bits)
+    } else {
+        (SpanFilter::All, bits)
+    };
+    let suffix_match = Predicate::Text(TextMatch::Regex(trailing_zero_bits_regex(id_bits).into()));
+    let filter = by_hash.and(SpanFilter::Test(Column::Field(SpanField::TraceId), suffix_match));
     (filter, f64::from(bits).exp2())
 }

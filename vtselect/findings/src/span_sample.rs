@@ -171,14 +171,21 @@ impl SpanSample {
 
     /// Scales the counts of a candidate that was found in this sample up to all spans.
     pub(super) fn extrapolate(&self, candidate: &mut AnomalyCandidate) {
-        let during = candidate.during;
-        let recent = TimeRange::new(
-            UnixNanos(during.end.0.saturating_sub(RECENT_NANOS)).max(during.start),
-            during.end,
-        );
-        candidate.is_sampled = true;
-        candidate.impact *= self.weight_in(recent);
-        candidate.finding.affected = candidate.finding.affected.unweighted(self.weight_in(during).recip());
+        scale_counts(candidate, |range| self.weight_in(range));
+    }
+
+    /// Like [`Self::extrapolate`], if rollups have counted some spans outside the sample. `counted` is the series in
+    /// which the candidate was found, and `all` has all spans of its operation.
+    pub(super) fn extrapolate_to(
+        &self,
+        candidate: &mut AnomalyCandidate,
+        counted: &OperationSeries,
+        all: &OperationSeries,
+    ) {
+        scale_counts(candidate, |range| {
+            let weight = all.span_count_in(range) / counted.span_count_in(range).max(1.0);
+            weight.clamp(1.0, self.weight_in(range))
+        });
     }
 
     /// Returns the number of spans that each sampled one in `range` represents.
@@ -188,6 +195,17 @@ impl SpanSample {
         let weights: Vec<f64> = in_range.map(|window| window.fraction.recip()).collect();
         (weights.iter().sum::<f64>() / weights.len().max(1) as f64).max(1.0) / self.traces.fraction()
     }
+}
+
+fn scale_counts(candidate: &mut AnomalyCandidate, weight_in: impl Fn(TimeRange) -> f64) {
+    let during = candidate.during;
+    let recent = TimeRange::new(
+        UnixNanos(during.end.0.saturating_sub(RECENT_NANOS)).max(during.start),
+        during.end,
+    );
+    candidate.is_sampled = true;
+    candidate.impact *= weight_in(recent);
+    candidate.finding.affected = candidate.finding.affected.unweighted(weight_in(during).recip());
 }
 
 #[cfg(test)]

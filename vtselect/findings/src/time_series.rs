@@ -5,6 +5,7 @@ use super::SpanOperation;
 use super::change_point::Proportion;
 use super::finding::FieldValuePair;
 use super::time_steps::TimeSteps;
+use common_model::time::TimeRange;
 use std::ops::Range;
 
 /// The spans of one time step whose values fall into the same histogram bucket.
@@ -92,6 +93,13 @@ impl OperationSeries {
 
     pub(super) fn span_count(&self) -> f64 {
         self.cells.iter().map(|cell| cell.count).sum()
+    }
+
+    /// Counts the spans of the steps that overlap `range`.
+    pub(super) fn span_count_in(&self, range: TimeRange) -> f64 {
+        let steps = self.steps.index_of(range.start)..=self.steps.index_of(range.end);
+        let cells = self.cells.iter().filter(|cell| steps.contains(&cell.step));
+        cells.map(|cell| cell.count).sum()
     }
 
     /// Estimates the quantile `rank` of the spans in the steps that `includes_step` selects. Within a bucket, values

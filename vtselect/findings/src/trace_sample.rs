@@ -2,7 +2,8 @@
 //! compared with. Otherwise the comparison would only show the differences between operations.
 
 use super::SpanOperation;
-use super::reader::{AnalysisReader, TraceSearchHit, count, group_number, trace_sampling_filter};
+use super::reader::{AnalysisReader, TraceSearchHit, trace_sampling_filter};
+use super::window_sample::{SampleSize, WindowSample};
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::{SpanFilter, TraceOrder};
@@ -11,6 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Only this many of the most frequent operations are matched, because each costs one search.
 const MAX_MATCHED_OPERATIONS: usize = 8;
+/// Each of these searches reads about this many blocks.
+const MAX_SAMPLED_BLOCKS: u64 = 24;
 /// Traces with more spans are skipped: a single trace can be larger than all others together.
 const MAX_SPANS_PER_TRACE: u64 = 20_000;
 
@@ -21,17 +24,21 @@ pub(super) fn sample_traces(
     filter: SpanFilter,
     max_traces: usize,
 ) -> Result<Vec<TraceSearchHit>, QueryError> {
-    let groups = reader.aggregate(range, filter.clone(), Vec::new(), vec![count(None)])?;
-    let stored_spans = group_number(&groups, 0, 0) / reader.mean_weight(range, filter.clone())?;
+    let size = SampleSize {
+        max_blocks: MAX_SAMPLED_BLOCKS,
+        min_spans: (2 * max_traces) as f64,
+    };
+    let windows = WindowSample::read(reader, range, &filter, size)?;
+    let stored_spans = windows.total * windows.fraction / windows.mean_weight;
     // The sample holds between 50% and 100% of the requested number of spans, and fewer traces than that.
     let (sample_filter, _) = trace_sampling_filter(stored_spans, 2 * max_traces);
     let mut found = reader.search(
         range,
-        filter.clone().and(sample_filter.clone()),
+        filter.clone().and(windows.filter.clone()).and(sample_filter.clone()),
         TraceOrder::Newest,
         2 * max_traces,
     )?;
-    if sample_filter != SpanFilter::All && found.len() < max_traces / 4 {
+    if (sample_filter != SpanFilter::All || !windows.is_complete()) && found.len() < max_traces / 4 {
         // Either trace ids are not random, or a few traces contain all the spans.
         found = reader.search(range, filter, TraceOrder::Newest, max_traces)?;
     }

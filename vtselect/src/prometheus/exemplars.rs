@@ -8,14 +8,14 @@ use super::metric::{MetricValueKind, SpanMetricFamily};
 use super::selection::{MetricSelection, PlannedSelection, SelectionWindowFunction};
 use super::session::PromqlSession;
 use common_model::ids::TraceId;
-use common_model::time::UnixNanos;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::PlanHints;
 use common_plan::query::graph::{CallFunction, CallKey, CallSide};
 use common_plan::query::scalar::{BucketSize, BucketSpec, MINUTE};
 use common_plan::query::states::{MinOrMax, PickStrategy, State};
 use common_plan::query::{
-    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, GroupKeyValue, Predicate,
-    QueryShape, SpanField, SpanFilter,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKeyValue, Predicate, QueryPlan,
+    QueryResult, QueryShape, SpanField, SpanFilter,
 };
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -23,6 +23,11 @@ use vtselect_runner::query::windows::SlidingWindows;
 
 /// Maximum number of service calls whose spans are looked up at once.
 const MAX_CALL_LOOKUPS: usize = 200;
+
+/// Time buckets from this length on are aligned to rollups at any volume, and shorter ones if the time range has so many
+/// spans.
+const LONG_BUCKET: u64 = 5 * MINUTE as u64;
+const BUSY_SPANS: u64 = 1_000_000;
 
 /// The span that an exemplar refers to.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -70,12 +75,14 @@ async fn slowest_spans(
     session: &mut PromqlSession,
     selection: MetricSelection,
 ) -> Result<Vec<(SeriesLabels, ExemplarSpan)>, PromApiError> {
+    let windows = selection.windows;
     let mut prepared = session.prepare(selection).await?;
+    let is_busy = windows.count > 1 && windows.width < LONG_BUCKET && is_busy(session, windows.range()).await?;
     if let QueryShape::Aggregate(AggregateQuery { by, functions }) = &mut prepared.plan.shape {
         let time_keys = by.iter_mut().rev().take(prepared.time_key_count);
         time_keys
             .filter_map(|key| key.bucket.as_mut())
-            .for_each(align_to_rollups);
+            .for_each(|bucket| align_to_rollups(bucket, is_busy));
         *functions = vec![AggregateFunction {
             kind: FunctionKind::PickSpan(PickStrategy::By(MinOrMax::Greatest)),
             columns: vec![Column::Field(SpanField::Duration)],
@@ -100,16 +107,43 @@ async fn slowest_spans(
     session.map_groups(prepared, hints, picked_span).await
 }
 
-/// Makes long time buckets consist of whole intervals of rollups, so that stores need not read spans. Most rollups have
-/// no space for the exemplars of single minutes.
-fn align_to_rollups(bucket: &mut BucketSpec) {
+/// True if the range has so many spans that reading them is slow.
+async fn is_busy(session: &PromqlSession, range: TimeRange) -> Result<bool, PromApiError> {
+    let count = AggregateFunction {
+        kind: FunctionKind::Count,
+        columns: Vec::new(),
+        condition: None,
+    };
+    let plan = QueryPlan {
+        tenant: session.tenant(),
+        range,
+        filter: SpanFilter::All,
+        shape: QueryShape::Aggregate(AggregateQuery {
+            by: Vec::new(),
+            functions: vec![count],
+        }),
+    };
+    let QueryResult::Groups { groups, .. } = session.query_session().auxiliary().execute(plan).await? else {
+        return Err(PromApiError::unexpected());
+    };
+    let counts = (0..groups.len()).flat_map(|group| groups.group_states(group));
+    let is_high = |state: State| matches!(state, State::Count(count) if count.get() >= BUSY_SPANS);
+    Ok(counts.into_iter().any(is_high))
+}
+
+/// Makes time buckets consist of whole intervals of rollups, so that stores need not read spans. Rollups have space for
+/// the exemplars of single minutes only at high volume.
+fn align_to_rollups(bucket: &mut BucketSpec, is_busy: bool) {
     let BucketSize::Number(nanos) = bucket.size else { return };
     let minutes = nanos / MINUTE as f64;
-    if minutes >= 5.0 {
-        let interval = if minutes >= 45.0 { 60.0 } else { 5.0 };
-        bucket.size = BucketSize::Number((minutes / interval).round() * interval * MINUTE as f64);
-        bucket.offset = 0.0;
-    }
+    let interval = match minutes {
+        45.0.. => 60.0,
+        _ if nanos >= LONG_BUCKET as f64 => 5.0,
+        _ if is_busy => 1.0,
+        _ => return,
+    };
+    bucket.size = BucketSize::Number((minutes / interval).round().max(1.0) * interval * MINUTE as f64);
+    bucket.offset = 0.0;
 }
 
 /// Finds the spans that represent the slowest service calls. Groups of calls do not carry spans, so this takes two
@@ -201,9 +235,7 @@ impl PendingCallExemplar {
 }
 
 fn call_key(side: CallSide, field: SpanField) -> CallKey {
-    let column = Column::Field(field);
-    let key = GroupKey { column, bucket: None };
-    CallKey { side, key }
+    CallKey::new(side, Column::Field(field))
 }
 
 /// Changes the plan to return call durations, with failed calls in separate groups.
@@ -277,13 +309,15 @@ mod tests {
             size: BucketSize::Number(minutes * MINUTE as f64),
             offset,
         };
-        for (minutes, expected) in [
-            (0.6, bucket(0.6, 7.0)),
-            (7.2, bucket(5.0, 0.0)),
-            (100.8, bucket(120.0, 0.0)),
+        for (minutes, is_busy, expected) in [
+            (0.6, false, bucket(0.6, 7.0)),
+            (0.3, true, bucket(1.0, 0.0)),
+            (2.4, true, bucket(2.0, 0.0)),
+            (7.2, false, bucket(5.0, 0.0)),
+            (100.8, false, bucket(120.0, 0.0)),
         ] {
             let mut actual = bucket(minutes, 7.0);
-            align_to_rollups(&mut actual);
+            align_to_rollups(&mut actual, is_busy);
             assert_eq!(actual, expected);
         }
     }

@@ -26,6 +26,10 @@ impl PromqlSeries {
     pub(super) fn get(&self, step: usize) -> Option<f64> {
         self.values.get(step).copied().flatten()
     }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        SERIES_OVERHEAD_BYTES + size_of_val(self.values.as_slice())
+    }
 }
 
 /// Returns the value of a label, or an empty string if it is missing.
@@ -107,6 +111,8 @@ impl PlannedSelection {
         frequent: Option<&FrequentSpanNames>,
         context: &QueryContext,
     ) -> Result<Vec<PromqlSeries>, QueryError> {
+        // The accumulators are larger than the series that remain of them.
+        let accumulator_memory = context.scoped();
         let mut table = SeriesTable::default();
         // A series has one group per time bucket. Its labels are expensive, so they are built only for the first.
         let mut series_by_key = HashMap::<Vec<u8>, Vec<Option<usize>>>::new();
@@ -134,7 +140,7 @@ impl PlannedSelection {
                         .clone()
                         .and_then(|labels| self.series_labels(labels, *bucket, frequent));
                     labels
-                        .map(|labels| table.get_or_insert(labels, self, context))
+                        .map(|labels| table.get_or_insert(labels, self, &accumulator_memory))
                         .transpose()
                 });
                 series_by_key.insert(label_key.clone(), indexes.collect::<Result<_, _>>()?);
@@ -153,6 +159,8 @@ impl PlannedSelection {
                 series.push(PromqlSeries { labels, values });
             }
         }
+        drop(accumulator_memory);
+        context.reserve(series.iter().map(PromqlSeries::memory_bytes).sum(), "computing series")?;
         Ok(series)
     }
 

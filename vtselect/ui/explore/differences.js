@@ -33,6 +33,8 @@ import { SPAN_TYPES, selectionFilter, writeSelection } from './query.js';
 /** With fewer spans, percentages are unreliable. */
 const MIN_SAMPLE_SIZE = 20;
 const MAX_FIELDS = 40;
+/** A comparison of this many blocks takes less than a second. */
+const MAX_SAMPLED_BLOCKS = 48;
 /** Among the many values of all fields, some differ by fewer standard errors through chance alone. */
 const MIN_STANDARD_SCORE = 3;
 /** Up to this many values of a field are shown together if they cover nearly all of the selection, such as three customers. */
@@ -74,7 +76,8 @@ async function fetchDifferences(query, signal) {
   const perKind = getParam('kind') ? getParam('kind') === 'own' : select.kind === 'slowest';
   const selection = await selectionFilter(query, select);
   const params = { query: query.filter, selection, per: perKind ? [SERVICE, 'name'] : [], ...rangeParams(query.range) };
-  const { value, partial } = await fetchJson('logsql/differences', { ...params, few: 1, events: 1 }, { signal, post: true });
+  const options = { few: 1, events: 1, max_blocks: getParam('exact') ? 0 : MAX_SAMPLED_BLOCKS };
+  const { value, partial } = await fetchJson('logsql/differences', { ...params, ...options }, { signal, post: true });
   return { ...value, select, perKind, chosen: !query.select, params, partial };
 }
 
@@ -92,9 +95,11 @@ const FAILURE_EFFECT_FIELDS =
 const isEffect = (field, select) => select.kind === 'failed' && FAILURE_EFFECT_FIELDS.test(field.name);
 
 /** A small sample has its own warning. @param {Field} field @param {Differences} totals */
-function mayBeChance(field, { selected, rest }) {
-  if (Math.min(selected, rest) < MIN_SAMPLE_SIZE) return false;
-  return !field.top.some((value) => standardScore(value.selected / selected, selected, value.rest / rest, rest) >= MIN_STANDARD_SCORE);
+function mayBeChance(field, { selected, rest, sample = { selected, rest } }) {
+  if (Math.min(sample.selected, sample.rest) < MIN_SAMPLE_SIZE) return false;
+  return !field.top.some(
+    (value) => standardScore(value.selected / selected, sample.selected, value.rest / rest, sample.rest) >= MIN_STANDARD_SCORE,
+  );
 }
 
 /** Fields that duplicate others or are unique to each span. */
@@ -127,6 +132,10 @@ function draw(body, query, result, signal) {
       ` vs. ${count(result.rest)} other ${noun}`,
     ),
     result.selected < MIN_SAMPLE_SIZE && result.selected > 0 && make('span', { class: 'warning' }, 'Small sample: low confidence'),
+    result.sample &&
+      make('span', { class: 'second' }, `Estimated from ${count(result.sample.selected)} and ${count(result.sample.rest)} of them`),
+    result.sample && actionButton('Compare all', { exact: '1' }),
+    getParam('exact') && actionButton('Allow a sample', { exact: null }),
     make('span', { class: 'push' }),
     perOperationSwitch(result),
     copyQueryButton(async () => ({ query: allOf(query.filter, await selectionFilter(query, result.select)), scope: query })),

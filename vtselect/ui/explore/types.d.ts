@@ -54,6 +54,8 @@ export interface TempoSeries {
 export interface Differences {
   selected: number;
   rest: number;
+  /** The spans that were compared, if the counts of values are estimates. */
+  sample?: { selected: number; rest: number };
   fields: DifferingField[];
 }
 

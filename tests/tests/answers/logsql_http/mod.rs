@@ -8,6 +8,7 @@ mod endpoints;
 mod explain;
 mod limits;
 mod long_queries;
+mod sampled_differences;
 mod target;
 mod user_input;
 mod windows;

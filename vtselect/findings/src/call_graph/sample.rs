@@ -21,7 +21,7 @@ const MIN_TRACE_COST: f64 = 20.0;
 const MAX_SPANS_PER_TRACE: f64 = 3_000.0;
 /// Traces are chosen from a window at the end of each period that has about this many spans. Only so many of
 /// them are listed.
-const MAX_WINDOW_SPANS: f64 = 160_000.0;
+const MAX_WINDOW_SPANS: f64 = 60_000.0;
 const MAX_LISTED_SPANS: f64 = 10_000.0;
 /// Spans of a trace are read up to this far outside of the time range.
 const TRACE_MARGIN: Duration = Duration::from_nanos(5 * NANOS_PER_MINUTE);

@@ -4,7 +4,7 @@
 use axum::extract::{Request, State};
 use axum::response::Response;
 use common_model::time::TimeRange;
-use common_plan::contract::QueryError;
+use common_plan::contract::{CaveatReason, QueryError};
 use common_plan::query::{Column, Predicate, QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter, field_text};
 use serde::Serialize;
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlFilterParams};
+use super::comparison_sample::ComparisonSample;
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::findings::with_reader;
 use super::slow;
@@ -42,8 +43,19 @@ struct DifferencesResponse {
     selected: u64,
     /// Number of other spans.
     rest: u64,
+    /// Set if `max_blocks` has limited the comparison to a sample. The counts of values are then estimates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    sample: Option<SampleSizeJson>,
     /// The fields with the largest differences come first.
     fields: Vec<FieldDifferencesJson>,
+}
+
+/// The number of selected and other spans in a sample.
+#[derive(Serialize, ToSchema)]
+struct SampleSizeJson {
+    selected: u64,
+    rest: u64,
 }
 
 /// The values of one field that are frequent in the selection.
@@ -103,6 +115,8 @@ pub(super) struct SpanSelection {
         ("limit" = Option<u64>, Query, description = "Maximum number of values per field. Default: 10."),
         ("few" = Option<bool>, Query, description = "In a small selection, includes values of fewer than five spans."),
         ("events" = Option<bool>, Query, description = "Also compares events. In their names, `<N>` is any number."),
+        ("max_blocks" = Option<u64>, Query, description = "Compares a sample from about this many blocks of spans, such as 48. \
+            Default: all spans."),
     ),
     responses(
         (status = 200, description = "The overrepresented values.", body = DifferencesResponse),
@@ -124,8 +138,9 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
     };
     let few = request.args.is_enabled("few");
     let with_events = request.args.is_enabled("events");
+    let max_blocks = request.args.get_u64("max_blocks")?;
     api.execute_json(&request, None, move |engine, query, out| {
-        let base_plan = engine.plan_for_shape(query, QueryShape::Columns)?;
+        let mut base_plan = engine.plan_for_shape(query, QueryShape::Columns)?;
         let comparison = SpanSetComparison {
             tenant: base_plan.tenant,
             range: base_plan.range,
@@ -133,6 +148,12 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
             rest: base_plan.filter.clone(),
             max_values: usize::MAX,
         };
+        let sample = with_reader(engine, base_plan.clone(), |reader| {
+            ComparisonSample::read(reader, &comparison, max_blocks)
+        })?;
+        if let Some(sample) = &sample {
+            base_plan.filter = base_plan.filter.and(sample.filter.clone());
+        }
         // The selection is a subset of the spans that match the query.
         let plan = QueryPlan {
             filter: base_plan.filter.clone(),
@@ -164,8 +185,14 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
         let mut response = DifferencesResponse {
             selected: found.spans.selection,
             rest: found.spans.rest,
+            sample: None,
             fields: fields.collect(),
         };
+        if let Some(sample) = sample {
+            let message = "the counts of values are estimated from a sample of the spans";
+            engine.limits().caveats().add(CaveatReason::Sampled, message);
+            response.scale_to(sample.totals);
+        }
         response.fields.sort_by(|a, b| {
             a.spread
                 .cmp(&b.spread)
@@ -174,6 +201,22 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
         Ok(out.json(&response)?)
     })
     .await
+}
+
+impl DifferencesResponse {
+    /// Turns the counts of a sample into estimates for all spans.
+    fn scale_to(&mut self, totals: SpanSetCounts) {
+        let scale =
+            |count: u64, sampled: u64, total: u64| (count as f64 * total as f64 / sampled.max(1) as f64).round() as u64;
+        for value in self.fields.iter_mut().flat_map(|field| &mut field.top) {
+            value.selected = scale(value.selected, self.selected, totals.selection);
+            value.rest = scale(value.rest, self.rest, totals.rest);
+        }
+        self.sample = Some(SampleSizeJson {
+            selected: std::mem::replace(&mut self.selected, totals.selection),
+            rest: std::mem::replace(&mut self.rest, totals.rest),
+        });
+    }
 }
 
 impl SpanSelection {

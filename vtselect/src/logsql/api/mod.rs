@@ -5,6 +5,7 @@
 
 mod arguments;
 mod calls;
+mod comparison_sample;
 mod corrected;
 mod csv;
 mod differences;

@@ -30,11 +30,34 @@ pub(super) enum PromqlValue {
     Vector(Vec<PromqlSeries>),
 }
 
-/// Evaluates an expression. `selected` holds the series of each selection.
+impl PromqlValue {
+    fn memory_bytes(&self) -> usize {
+        match self {
+            Self::Scalar(values) => size_of_val(values.as_slice()),
+            Self::Vector(series) => series.iter().map(PromqlSeries::memory_bytes).sum(),
+        }
+    }
+}
+
+/// Evaluates an expression. `selected` holds the series of each selection. The memory of the result stays reserved in
+/// `context`.
 ///
 /// # Errors
 /// Fails if the expression is invalid for these series, or if the query has ended or exceeds its memory limit.
 pub(super) fn evaluate(
+    expr: &LoweredExpr,
+    selected: &[Vec<PromqlSeries>],
+    origin: CounterOrigin,
+    steps: &EvalSteps,
+    context: &QueryContext,
+) -> Result<PromqlValue, PromApiError> {
+    // The scope holds the operands, each of which waits while the next one is evaluated.
+    let value = compute(expr, selected, origin, steps, &context.scoped())?;
+    context.reserve(value.memory_bytes(), "computing series")?;
+    Ok(value)
+}
+
+fn compute(
     expr: &LoweredExpr,
     selected: &[Vec<PromqlSeries>],
     origin: CounterOrigin,
@@ -106,7 +129,7 @@ pub(super) fn evaluate(
     })
 }
 
-/// Reserves the memory to extend `series` to `steps`. Their selections have reserved it only for their own steps.
+/// Reserves the memory to extend `series` to `steps`. So far, it is reserved only for their own steps.
 fn reserve_added_steps(series: &[PromqlSeries], steps: &EvalSteps, context: &QueryContext) -> Result<(), QueryError> {
     let added_steps = |series: &PromqlSeries| steps.count.saturating_sub(series.values.len());
     let added_values: usize = series.iter().map(added_steps).sum();

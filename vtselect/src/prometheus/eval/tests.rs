@@ -27,6 +27,10 @@ fn series(labels: &[(&str, &str)], values: [f64; 2]) -> PromqlSeries {
 
 /// Evaluates `query`, in which `calls` and `others` stand for two fixed sets of series.
 fn eval_query(query: &str) -> Result<Vec<PromqlSeries>, PromApiError> {
+    eval_in(query, &QueryContext::unlimited())
+}
+
+fn eval_in(query: &str, context: &QueryContext) -> Result<Vec<PromqlSeries>, PromApiError> {
     let query = query
         .replace("calls", "traces_spanmetrics_calls_total")
         .replace("others", "traces_span_metrics_calls_total");
@@ -53,8 +57,20 @@ fn eval_query(query: &str) -> Result<Vec<PromqlSeries>, PromApiError> {
         &selected,
         CounterOrigin::Actual,
         &STEPS,
-        &QueryContext::unlimited(),
+        context,
     )?)
+}
+
+#[test]
+fn operands_count_against_the_memory_limit_while_they_are_held() {
+    let limited = || QueryContext::new(std::time::Duration::from_secs(60), 10_000);
+    let context = limited();
+    let flat = eval_in(&["calls"; 30].join(" + "), &context).unwrap();
+    assert_eq!(context.memory_used(), PromqlValue::Vector(flat).memory_bytes());
+
+    let nested = format!("{}calls{}", "calls + (".repeat(29), ")".repeat(29));
+    let error = eval_in(&nested, &limited()).unwrap_err();
+    assert!(format!("{error:?}").contains("computing series"), "{error:?}");
 }
 
 #[test]
