@@ -26,6 +26,10 @@ BROWSER_CONNECTIONS = 6
 BATCH_CLIENTS = 64
 BATCH_SPANS = 8192
 OVERLOAD_SECONDS = 60
+SOAK_SECONDS = 90 * 60
+VIEWERS = 10
+REFRESH_SECONDS = 30
+MAX_SOAK_QUERY_SECONDS = 5
 SMALL_TENANT = 1
 SPANS_PER_PART = 5000
 NANOS_PER_DAY = 86_400 * 10**9
@@ -136,28 +140,32 @@ def history(scenario: Scenario) -> None:
             scenario.deployment.flush()
 
 
-def soak(scenario: Scenario) -> None:
-    run = scenario.run
-    web_ui = scenario.tally("web UI")
-    dashboard = scenario.tally("RED dashboard")
+@contextlib.contextmanager
+def viewing(scenario: Scenario, tally: Tally) -> Iterator[None]:
+    """Simulates people who each keep one page of the web UI or the RED dashboard open, until the block ends."""
+    viewers = itertools.count()
 
-    def open_page(tally: Tally, requests: list[tuple[str, str]]) -> None:
+    def refresh() -> bool:
+        viewer = next(viewers) % VIEWERS
+        # Each viewer refreshes at another time of the period.
+        time.sleep((viewer * REFRESH_SECONDS / VIEWERS - time.monotonic()) % REFRESH_SECONDS)
+        pages = [*queries.web_ui_pages(queries.last_hour()), queries.red_dashboard(queries.aligned_range(3600, 60))]
+        requests = list(pages[viewer % len(pages)].items())
         run_concurrently(BROWSER_CONNECTIONS, len(requests), lambda index: scenario.query(tally, *requests[index]))
-
-    def open_pages(tally: Tally, pages: list[dict[str, str]]) -> bool:
-        for page in pages:
-            open_page(tally, list(page.items()))
         return True
 
+    with repeating(VIEWERS, refresh):
+        yield
+
+
+def soak(scenario: Scenario) -> None:
+    run = scenario.run
+    pages = scenario.tally("pages")
     # The trend needs a few samples at any scale.
-    seconds = max(run.scaled(1800), 10)
+    seconds = max(run.scaled(SOAK_SECONDS), 10)
     load = loads.SteadyLoad(scenario.deployment, loads.STANDARD_RATE, seconds)
     sizes = []
-    with (
-        repeating(1, lambda: open_pages(web_ui, queries.web_ui_pages(queries.last_hour())), pause=60),
-        repeating(1, lambda: open_pages(dashboard, [queries.red_dashboard(queries.last_hour())]), pause=60),
-        load.running(run, "soak"),
-    ):
+    with viewing(scenario, pages), load.running(run, "soak"):
         # The block ends before the round does, or another round would start.
         deadline = time.monotonic() + seconds - 1
         while time.monotonic() < deadline:
@@ -166,11 +174,12 @@ def soak(scenario: Scenario) -> None:
     rate = load.highest("acknowledged") / seconds
     run.check(rate >= 0.95 * loads.STANDARD_RATE, f"{rate:.0f} of {loads.STANDARD_RATE} spans per second")
     run.check_limit("Failed exports", load.highest("retries"), 0)
-    # In the second half, the caches should be full.
-    second_half = sizes[len(sizes) // 2 :]
-    growth = statistics.linear_regression(range(len(second_half)), second_half).slope * 60
-    run.table("Measure").set("Memory growth in the second half", "Result", f"{figure(growth)} MiB per minute")
-    run.table("Measure").set("Slowest query", "Result", f"{figure(max(web_ui.seconds + dashboard.seconds))} s")
+    # In the last third, the caches should be full.
+    last_third = sizes[len(sizes) * 2 // 3 :]
+    growth = statistics.linear_regression(range(len(last_third)), last_third).slope * 60
+    run.table("Measure").set("Memory growth in the last third", "Result", f"{figure(growth)} MiB per minute")
+    run.table("Measure").set("Slowest query", "Result", f"{figure(max(pages.seconds))} s")
+    run.check_limit("Seconds of the slowest query", max(pages.seconds), MAX_SOAK_QUERY_SECONDS)
 
 
 def measure_row(run: Run, nodes: int, load: Callable[[Scenario], None], row: str, **flags: list[str]) -> None:

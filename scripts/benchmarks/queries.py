@@ -1,6 +1,7 @@
 """The queries of the benchmarks, as paths. Those without a time range cover the last hour."""
 
 import json
+import math
 import time
 import urllib.parse
 from dataclasses import dataclass
@@ -97,7 +98,8 @@ def web_ui_pages(time_range: TimeRange) -> list[dict[str, str]]:
     step = time_range.step
     counts = "count() total, count() if (status_code:=2) failed"
     series = f"{counts}, quantile(0.5, duration) p50, quantile(0.95, duration) p95"
-    heatmap = ", ".join(f"count() if (duration:<{100_000 << row}) d{row}" for row in range(16))
+    # The rows of the heatmap end at the bounds of histogram buckets, of which a power of ten has 18.
+    heatmap = ", ".join(f"count() if (duration:<{math.ceil(10 ** (row / 18))}) d{row}" for row in range(108, 171, 2))
 
     def traffic(query: str) -> str:
         return time_range.path("logsql/query", query=query, extrapolate=1)
@@ -107,7 +109,7 @@ def web_ui_pages(time_range: TimeRange) -> list[dict[str, str]]:
             f"{ROOTS} | stats by (_time:{step}s) {counts}, min(duration) if (duration:>0) least, max(duration) most"
         ),
         "charts": traffic(f"{ROOTS} | stats by (_time:{step}s) {series}, {heatmap}"),
-        "markers": time_range.path("logsql/marks", query=ROOTS, of="all"),
+        "markers": time_range.path("logsql/marks", query="*", of="versions"),
         "first findings": time_range.path("logsql/findings", query="*", depth="first"),
         "full findings": time_range.path("logsql/findings", query="*", depth="full"),
         "trace list": time_range.path("logsql/traces", query=ROOTS, order="newest", limit=50),
