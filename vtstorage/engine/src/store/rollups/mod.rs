@@ -102,6 +102,20 @@ impl RollupIndex {
         self.in_days(tenant, Date::MIN, Date::MAX)
     }
 
+    /// Returns the rollups that a newer one has replaced.
+    fn displaced(&self) -> Vec<Arc<Rollup>> {
+        let mut found = Vec::new();
+        for rollups in self.by_partition.values() {
+            for (position, old) in rollups.iter().enumerate() {
+                let mut newer = rollups.iter().skip(position + 1);
+                if newer.any(|new| is_displaced(&old.scope, &new.scope)) {
+                    found.push(old.clone());
+                }
+            }
+        }
+        found
+    }
+
     /// Adds a rollup, in place of an earlier version of it.
     fn insert(&mut self, rollup: Arc<Rollup>) {
         let rollups = Arc::make_mut(self.by_partition.entry(rollup.partition()).or_default());
@@ -182,6 +196,11 @@ impl RollupStore {
             } else {
                 remove_file(&path)?;
             }
+        }
+        // A crash in `publish` leaves them behind. Nothing corrects them for late spans while their successors hide them.
+        for rollup in index.displaced() {
+            remove_file(&directory.join(rollup.number.to_string()))?;
+            index.remove(&rollup);
         }
         let newest = index.all().max_by_key(|rollup| rollup.number);
         let sampling = newest.map(|rollup| rollup.scope.sampling.clone()).unwrap_or_default();

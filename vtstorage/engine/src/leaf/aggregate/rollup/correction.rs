@@ -2,6 +2,7 @@
 
 use super::late_spans::{LateEffect, LateSpans, late_effects};
 use super::validity::{BlockResolver, block_versions, valid_rollups};
+use crate::leaf::CorruptionFlag;
 use crate::leaf::query::LeafQuery;
 use crate::store::{BuildTicket, Rollup, RollupStore};
 use metrics::counter;
@@ -43,11 +44,15 @@ pub(super) struct CorrectionPass {
 
 impl CorrectionPass {
     /// Afterward, every valid rollup that these blocks change is replaced or deleted.
-    pub(super) fn run(&self, query: &LeafQuery) -> Result<(), StorageError> {
+    pub(super) fn run(&self, query: &LeafQuery, corruption: &CorruptionFlag) -> Result<(), StorageError> {
         let index = self.store.index();
         let rollups = valid_rollups(query, &self.store, RollupKind::Calls)?;
         let late_spans = LateSpans::Before(self.first_unseen_block);
         let effects = late_effects(query, rollups.iter().map(Arc::as_ref).collect(), &index, late_spans)?;
+        // The new blocks must not count as checked. The error may be temporary, and nothing else would check them again.
+        if corruption.is_set() {
+            return Err(StorageError::corrupt("block", "a rollup might lack its late spans"));
+        }
         for rollup in &rollups {
             let result = match effects.get(&rollup.number) {
                 None => continue,

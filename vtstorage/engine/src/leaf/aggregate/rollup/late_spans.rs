@@ -164,7 +164,7 @@ impl LateSpanCheck<'_> {
             let of_blocks = rollup.scope.blocks.keys();
             let of_rollup = touched.iter().filter(|(block, _)| of_blocks.contains(key_of(block)));
             let of_rollup: Vec<u64> = of_rollup.flat_map(|(_, hashes)| hashes).copied().collect();
-            if is_partner_replaced(rollup, &new_blocks) || self.are_too_many(rollup, of_rollup.len()) {
+            if is_partner_replaced(self.index, rollup, &new_blocks) || self.are_too_many(rollup, of_rollup.len()) {
                 effects.insert(rollup.number, LateEffect::Outdated);
             } else if !of_rollup.is_empty() {
                 correctable.push(*rollup);
@@ -267,7 +267,7 @@ impl LateSpanCheck<'_> {
                 &traces.early
             };
             let since = if traces.early.is_empty() {
-                reach.start
+                self.first_start_near(traces.starts.start).min(reach.start)
             } else {
                 UnixNanos(0)
             };
@@ -302,6 +302,13 @@ impl LateSpanCheck<'_> {
             touched.push((found.block.clone(), hashes.collect()));
         }
         Ok(())
+    }
+
+    /// Returns the earliest start in the rollups whose spans are expected to have children at `time`.
+    fn first_start_near(&self, time: UnixNanos) -> UnixNanos {
+        let starts = self.rollups.iter().map(|rollup| rollup.scope.starts);
+        let near = starts.filter(|starts| with_margin(*starts).end >= time);
+        near.map(|starts| starts.start).min().unwrap_or(time)
     }
 
     /// Adds the changes to the calls of some traces to the effects on `rollups`.
@@ -348,12 +355,11 @@ impl LateSpanCheck<'_> {
 }
 
 /// True if a partner of the rollup has been merged with new spans, so that it is unknown which of them it has seen.
-fn is_partner_replaced(rollup: &Rollup, new_blocks: &[Arc<StoredBlock>]) -> bool {
-    let is_partner = |block: &Arc<StoredBlock>| {
-        let context = rollup.scope.context.as_ref();
-        context.is_some_and(|context| context.partners.keys().contains(key_of(block)))
-    };
-    new_blocks.iter().any(is_partner)
+fn is_partner_replaced(index: &RollupIndex, rollup: &Rollup, new_blocks: &[Arc<StoredBlock>]) -> bool {
+    // The query's view may be older than the last merge of a partner.
+    let versions = std::iter::once(rollup).chain(index.earlier_versions(rollup.number).map(Arc::as_ref));
+    let mut contexts = versions.filter_map(|version| version.scope.context.as_ref());
+    contexts.any(|context| (new_blocks.iter()).any(|block| context.partners.keys().contains(key_of(block))))
 }
 
 fn blocks_with_same_traces(search: &FragmentSearch, key: BlockKey) -> Vec<Arc<StoredBlock>> {

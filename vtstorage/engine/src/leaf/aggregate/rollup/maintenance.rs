@@ -355,8 +355,10 @@ impl RollupMaintenance {
                 ticket: store.build_ticket(),
                 first_unseen_block,
             });
-            let run = move |query: LeafQuery, _: &CorruptionFlag| {
-                correction.iter().try_for_each(|correction| correction.run(&query))?;
+            let run = move |query: LeafQuery, corruption: &CorruptionFlag| {
+                correction
+                    .iter()
+                    .try_for_each(|correction| correction.run(&query, corruption))?;
                 search.run(&query)
             };
             let range = TimeRange::new(self.first_day.start(), UnixNanos::MAX);

@@ -146,3 +146,48 @@ async fn a_merge_of_a_partner_with_late_spans_does_not_count_a_change_twice() {
         compare_corrected(&engine, &extent).await;
     }
 }
+
+#[tokio::test]
+async fn a_late_child_corrects_a_block_that_ended_long_before_its_rollup() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &FLAGS);
+    let extent = Extent::all(SLOTS);
+    let starting_at = |minute: u64, span: Span| {
+        let start = UnixNanos(first_start() + minute * MINUTE + 1);
+        Span {
+            start,
+            end: start,
+            ..span
+        }
+    };
+    for (minute, numbers) in [(0, 0..200), (24, 200..400)] {
+        let callers = numbers.flat_map(|number| trace(number).into_iter().take(2));
+        write_spans(&engine, &Vec::from_iter(callers.map(|span| starting_at(minute, span)))).await;
+        engine.force_flush().await.unwrap();
+    }
+    build_rollups(&engine, &extent).await;
+    let all_rows = compare(&engine, &graph_plan(), &extent).await;
+    let [_, _, server] = trace(1);
+    write_spans(&engine, &[starting_at(30, server)]).await;
+    assert_eq!(compare_corrected(&engine, &extent).await, all_rows - 1);
+}
+
+#[tokio::test]
+async fn a_rollup_that_a_crash_kept_beside_its_corrected_version_is_deleted() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = reopen(filled_store(dir.path()).await, &dir);
+    let extent = Extent::all(SLOTS);
+    build_rollups(&engine, &extent).await;
+    let path = dir.path().join(format!("data/rollups/{}", call_rollups(&engine)[0]));
+    let original = std::fs::read(&path).unwrap();
+    write_spans(&engine, &late_servers()[..10]).await;
+    engine.force_flush().await.unwrap();
+    build_rollups(&engine, &extent).await;
+    let corrected = call_rollups(&engine);
+    assert!(!path.exists());
+
+    std::fs::write(&path, original).unwrap();
+    let engine = reopen(engine, &dir);
+    assert_eq!(call_rollups(&engine), corrected);
+    assert!(!path.exists());
+}
