@@ -10,7 +10,7 @@ use super::time_steps::TimeSteps;
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::states::StateList;
-use common_plan::query::{AggregateGroups, FunctionKind, SpanField, SpanFilter};
+use common_plan::query::{AggregateGroups, Column, FunctionKind, SpanField, SpanFilter};
 use common_plan::schedule::maybe_yield;
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ pub(super) fn read_operation_sketches(
     reader: &AnalysisReader<'_>,
     steps: TimeSteps,
 ) -> Result<Option<Vec<OperationSeries>>, QueryError> {
-    if !selects_whole_operations(&reader.filter) {
+    if !is_answered_by_rollups(&reader.filter) {
         return Ok(None);
     }
     let first_steps = (0..steps.count()).step_by(STEPS_PER_QUERY);
@@ -59,11 +59,14 @@ fn read_range(reader: &AnalysisReader<'_>, steps: TimeSteps, range: TimeRange) -
     Ok(operations)
 }
 
-fn selects_whole_operations(filter: &SpanFilter) -> bool {
+/// True if the filter selects only by operation, environment, or whether a span is a root.
+fn is_answered_by_rollups(filter: &SpanFilter) -> bool {
     let keys = SpanOperation::group_keys();
     let mut are_keys = true;
     filter.for_each_column(&mut |column| {
-        are_keys &= is_environment_column(column) || keys.iter().any(|key| key.column == *column)
+        are_keys &= is_environment_column(column)
+            || *column == Column::Field(SpanField::ParentSpanId)
+            || keys.iter().any(|key| key.column == *column)
     });
     are_keys
 }
