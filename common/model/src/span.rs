@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 pub mod dedup;
 pub mod detached_events;
+pub mod parents;
 pub mod sampling;
 pub mod weight;
 

@@ -29,9 +29,7 @@ pub(super) fn add_example_details(candidate: &mut AnomalyCandidate, traces: &Exa
     finding.example = candidate.examples.first().copied();
     if finding.symptom == AnomalySymptom::Repeated {
         candidate.caller = dominant_value(&examples, |span| Some(SpanOperation::from_span(span)));
-        let calls = examples
-            .iter()
-            .flat_map(|parent| traces.children_of(parent.trace_id, parent.span_id));
+        let calls = examples.iter().flat_map(|parent| traces.children_of(parent));
         let calls: Vec<&Span> = calls.copied().filter(|call| finding.operation.matches(call)).collect();
         if candidate.is_sampled && !examples.is_empty() {
             // A window of the sample may have only a part of a long loop.

@@ -3,6 +3,7 @@
 use super::AnomalySymptom;
 use super::detector::AnomalyCandidate;
 use common_model::ids::{SpanId, TraceId};
+use common_model::span::parents::resolve_tree;
 use common_model::span::{Span, SpanKind};
 use common_plan::query::derived;
 use hashbrown::{HashMap, HashSet};
@@ -14,23 +15,45 @@ const MAX_STATUS_SPAN_FRACTION: f64 = 0.05;
 
 type QualifiedSpanId = (TraceId, SpanId);
 
+/// Tells a client span from a server span that shares its id.
+type SpanKey = (TraceId, SpanId, SpanKind);
+
+fn key_of(span: &Span) -> SpanKey {
+    (span.trace_id, span.span_id, span.kind)
+}
+
 /// The traces of the example spans, indexed by span id and by parent.
+#[derive(Default)]
 pub(super) struct ExampleTraces<'s> {
     spans: HashMap<QualifiedSpanId, Vec<&'s Span>>,
-    children: HashMap<QualifiedSpanId, Vec<&'s Span>>,
+    parents: HashMap<SpanKey, &'s Span>,
+    children: HashMap<SpanKey, Vec<&'s Span>>,
+    /// By the id of their parent, which is not stored.
+    orphans: HashMap<QualifiedSpanId, Vec<&'s Span>>,
 }
 
 impl<'s> ExampleTraces<'s> {
     pub(super) fn new(all_spans: &'s [Span]) -> Self {
-        let mut spans = HashMap::<QualifiedSpanId, Vec<&Span>>::new();
-        let mut children = HashMap::<QualifiedSpanId, Vec<&Span>>::new();
-        for span in all_spans {
-            spans.entry((span.trace_id, span.span_id)).or_default().push(span);
-            if let Some(parent) = span.parent_span_id {
-                children.entry((span.trace_id, parent)).or_default().push(span);
+        let mut traces = Self::default();
+        let mut all_spans = Vec::from_iter(all_spans);
+        all_spans.sort_by_key(|span| span.trace_id);
+        for trace in all_spans.chunk_by(|a, b| a.trace_id == b.trace_id) {
+            let parents = resolve_tree(trace.iter().map(|span| (*span).into()));
+            for (span, parent) in trace.iter().copied().zip(parents) {
+                traces
+                    .spans
+                    .entry((span.trace_id, span.span_id))
+                    .or_default()
+                    .push(span);
+                if let Some(parent) = parent.index().and_then(|parent| trace.get(parent)) {
+                    traces.parents.entry(key_of(span)).or_insert(parent);
+                    traces.children.entry(key_of(parent)).or_default().push(span);
+                } else if let Some(id) = span.parent_span_id {
+                    traces.orphans.entry((span.trace_id, id)).or_default().push(span);
+                }
             }
         }
-        Self { spans, children }
+        traces
     }
 
     /// Returns those example spans of a candidate that were loaded. A client span and a server span may share an id.
@@ -48,17 +71,17 @@ impl<'s> ExampleTraces<'s> {
         found.copied().collect()
     }
 
-    pub(super) fn children_of(&self, trace: TraceId, parent: SpanId) -> &[&'s Span] {
-        self.children.get(&(trace, parent)).map_or(&[], Vec::as_slice)
+    pub(super) fn children_of(&self, parent: &Span) -> &[&'s Span] {
+        self.children.get(&key_of(parent)).map_or(&[], Vec::as_slice)
     }
 
     pub(super) fn parent_of(&self, span: &Span) -> Option<&'s Span> {
-        self.spans.get(&(span.trace_id, span.parent_span_id?))?.first().copied()
+        self.parents.get(&key_of(span)).copied()
     }
 
     /// Returns the first span that another service recorded for a call.
     pub(super) fn callee_span(&self, call: &Span) -> Option<&'s Span> {
-        let mut descendants = self.descendants(call.trace_id, vec![call.span_id]).into_iter();
+        let mut descendants = self.descendants(vec![key_of(call)]).into_iter();
         descendants.find(|span| span.kind == SpanKind::SERVER || span.service_name() != call.service_name())
     }
 
@@ -78,16 +101,15 @@ impl<'s> ExampleTraces<'s> {
     }
 
     fn is_internal_leaf(&self, span: &Span) -> bool {
-        matches!(span.kind, SpanKind::INTERNAL | SpanKind::UNSPECIFIED)
-            && self.children_of(span.trace_id, span.span_id).is_empty()
+        matches!(span.kind, SpanKind::INTERNAL | SpanKind::UNSPECIFIED) && self.children_of(span).is_empty()
     }
 
     /// Returns the calls that a span without children waits for, although they were recorded as its siblings.
     /// Asynchronous frameworks produce such spans.
     fn awaited_siblings(&self, span: &Span) -> Vec<&'s Span> {
-        let Some(parent) = span.parent_span_id.filter(|_| self.is_internal_leaf(span)) else {
+        if !self.is_internal_leaf(span) {
             return Vec::new();
-        };
+        }
         let is_awaited = |sibling: &&Span| {
             let overlap = span
                 .end
@@ -96,14 +118,17 @@ impl<'s> ExampleTraces<'s> {
                 .saturating_sub(span.start.max(sibling.start).0);
             sibling.kind == SpanKind::CLIENT && overlap as f64 >= MIN_SIBLING_OVERLAP * span.duration_nanos() as f64
         };
-        let siblings = self.children_of(span.trace_id, parent).iter().copied();
-        siblings.filter(is_awaited).collect()
+        let siblings = match self.parent_of(span) {
+            Some(parent) => self.children.get(&key_of(parent)),
+            None => (span.parent_span_id).and_then(|id| self.orphans.get(&(span.trace_id, id))),
+        };
+        siblings.into_iter().flatten().copied().filter(is_awaited).collect()
     }
 
     /// Returns the nanoseconds of a span that `service` is responsible for: the span's self time if it belongs to the
     /// service, or the time lost in a hop into or out of the service.
     pub(super) fn time_attributed_to(&self, service: &str, span: &Span) -> f64 {
-        let children = self.children_of(span.trace_id, span.span_id);
+        let children = self.children_of(span);
         let is_own = |span: &Span| span.service_name() == service;
         let is_attributed = match span.kind {
             SpanKind::CLIENT => children.iter().any(|child| is_own(child) || is_own(span)),
@@ -114,7 +139,7 @@ impl<'s> ExampleTraces<'s> {
 
     /// Returns the nanoseconds in which a span waits for no other one.
     pub(super) fn self_time(&self, span: &Span) -> f64 {
-        let children = self.children_of(span.trace_id, span.span_id);
+        let children = self.children_of(span);
         let waited_for = children.iter().copied().chain(self.awaited_siblings(span));
         let waited: f64 = waited_for.map(|other| other.duration_nanos() as f64).sum();
         (span.duration_nanos() as f64 - waited).max(0.0)
@@ -124,21 +149,21 @@ impl<'s> ExampleTraces<'s> {
     /// consumers and their subtrees.
     pub(super) fn blocking_descendants(&self, top: &'s Span) -> Vec<&'s Span> {
         let mut spans = self.awaited_siblings(top);
-        let roots = spans.iter().map(|sibling| sibling.span_id).chain([top.span_id]);
-        spans.extend(self.descendants(top.trace_id, roots.collect()));
+        let roots = spans.iter().map(|sibling| key_of(sibling)).chain([key_of(top)]);
+        spans.extend(self.descendants(roots.collect()));
         spans
     }
 
     /// Returns the spans below `roots`, each after its parent, except message consumers and their subtrees.
-    fn descendants(&self, trace: TraceId, mut roots: Vec<SpanId>) -> Vec<&'s Span> {
+    fn descendants(&self, mut roots: Vec<SpanKey>) -> Vec<&'s Span> {
         let mut descendants = Vec::new();
-        let mut seen: HashSet<SpanId> = roots.iter().copied().collect();
+        let mut seen: HashSet<SpanKey> = roots.iter().copied().collect();
         while let Some(parent) = roots.pop() {
-            let children = self.children_of(trace, parent).iter();
+            let children = self.children.get(&parent).into_iter().flatten();
             for child in children.filter(|child| child.kind != SpanKind::CONSUMER) {
                 descendants.push(*child);
-                if seen.insert(child.span_id) {
-                    roots.push(child.span_id);
+                if seen.insert(key_of(child)) {
+                    roots.push(key_of(child));
                 }
             }
         }

@@ -1,8 +1,9 @@
 //! A compact form of all spans of a trace, with just their call structure, timing and status.
 
 use super::details::OutlineDetails;
-use super::records::{self, MISSING, OutlineRecord, ROOT};
+use super::records::{self, OutlineRecord};
 use common_model::ids::{SpanId, TraceId};
+use common_model::span::parents::{ParentRef, break_cycles, resolve_tree};
 use common_model::span::{SpanKind, StatusCode};
 use common_model::time::UnixNanos;
 use std::sync::Arc;
@@ -56,6 +57,30 @@ pub enum OutlineParent {
     /// The span refers to a parent that is not stored
     Missing,
     Index(usize),
+}
+
+/// The codes of a span without a parent id, and of one whose parent is not stored.
+const ROOT: i64 = -1;
+const MISSING: i64 = -2;
+
+impl From<ParentRef> for OutlineParent {
+    fn from(parent: ParentRef) -> Self {
+        match parent {
+            ParentRef::None => Self::None,
+            ParentRef::Missing => Self::Missing,
+            ParentRef::At(index) => Self::Index(index as usize),
+        }
+    }
+}
+
+impl From<OutlineParent> for ParentRef {
+    fn from(parent: OutlineParent) -> Self {
+        match parent {
+            OutlineParent::None => Self::None,
+            OutlineParent::Missing => Self::Missing,
+            OutlineParent::Index(index) => u32::try_from(index).map_or(Self::Missing, Self::At),
+        }
+    }
 }
 
 impl OutlineParent {
@@ -133,9 +158,9 @@ impl TraceOutline {
     ) -> Option<Self> {
         records::sort_and_dedup(&mut records);
         let origin = records.first()?.start;
-        let span = |(record, parent): (&OutlineRecord, i64)| OutlineSpan {
+        let span = |(record, parent): (&OutlineRecord, ParentRef)| OutlineSpan {
             id: record.id,
-            parent: OutlineParent::from_code(parent),
+            parent: parent.into(),
             start: clamp_nanos(record.start - origin),
             duration: clamp_nanos(record.duration),
             clock_shift: 0,
@@ -150,7 +175,7 @@ impl TraceOutline {
             origin: UnixNanos(origin),
             spans: records
                 .iter()
-                .zip(records::resolve_parents(&records))
+                .zip(resolve_tree(records.iter().map(OutlineRecord::lineage)))
                 .map(span)
                 .collect(),
             strings,
@@ -192,10 +217,10 @@ impl TraceOutline {
                 }
             }
         }
-        let mut parents: Vec<i64> = spans.iter().map(|span| span.parent.to_code()).collect();
-        records::break_cycles(&mut parents);
+        let mut parents: Vec<ParentRef> = spans.iter().map(|span| span.parent.into()).collect();
+        break_cycles(&mut parents);
         for (span, parent) in spans.iter_mut().zip(parents) {
-            span.parent = OutlineParent::from_code(parent);
+            span.parent = parent.into();
             span.start = span.start.clamp(-MAX_NANOS, MAX_NANOS);
             span.duration = span.duration.clamp(0, MAX_NANOS);
         }

@@ -1,9 +1,10 @@
-//! Separates client and server spans that share an id, as Zipkin clients send them. The server span gets a new id and
-//! becomes a child of the client span, and its children are reparented to the new id.
+//! Separates client and server spans that share an id, as Zipkin clients send them. The server span gets a new id, and
+//! each parent id then names the span's [parent](common_model::span::parents).
 
 use common_model::ids::SpanId;
+use common_model::span::parents::ParentResolver;
 use common_model::span::{Span, SpanKind};
-use hashbrown::{HashMap, HashSet};
+use hashbrown::HashSet;
 
 pub(crate) fn make_unique(spans: &mut [Span]) {
     let clients = spans
@@ -16,19 +17,16 @@ pub(crate) fn make_unique(spans: &mut [Span]) {
         return;
     }
     let mut used: HashSet<SpanId> = spans.iter().map(|s| s.span_id).collect();
-    let mut renamed = HashMap::new();
-    let mut fresh_ids = HashSet::new();
+    let mut resolver = ParentResolver::default();
+    let parents = resolver.resolve(spans.iter().map(Into::into));
     let mut last = 0u64;
     for span in spans.iter_mut().filter(|span| is_shared(span)) {
-        let fresh = allocate_span_id(&mut used, &mut last);
-        renamed.insert(span.span_id, fresh);
-        fresh_ids.insert(fresh);
-        span.parent_span_id = Some(span.span_id);
-        span.span_id = fresh;
+        span.span_id = allocate_span_id(&mut used, &mut last);
     }
-    for span in spans.iter_mut().filter(|span| !fresh_ids.contains(&span.span_id)) {
-        if let Some(fresh) = span.parent_span_id.and_then(|parent| renamed.get(&parent)) {
-            span.parent_span_id = Some(*fresh);
+    let ids: Vec<SpanId> = spans.iter().map(|span| span.span_id).collect();
+    for (span, parent) in spans.iter_mut().zip(parents) {
+        if let Some(id) = parent.index().and_then(|parent| ids.get(parent)) {
+            span.parent_span_id = Some(*id);
         }
     }
 }

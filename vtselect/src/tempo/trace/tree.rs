@@ -1,8 +1,7 @@
 //! The parent-child structure of a trace, by span index.
 
-use common_model::ids::SpanId;
 use common_model::span::Span;
-use std::collections::HashMap;
+use common_model::span::parents::{ParentRef, resolve_tree};
 
 /// The parent and children of each span.
 pub(super) struct SpanHierarchy {
@@ -14,15 +13,8 @@ pub(super) struct SpanHierarchy {
 
 impl SpanHierarchy {
     pub(super) fn new(spans: &[Span]) -> Self {
-        let mut index_by_id: HashMap<SpanId, usize> = HashMap::with_capacity(spans.len());
-        for (index, span) in spans.iter().enumerate() {
-            index_by_id.entry(span.span_id).or_insert(index);
-        }
-        let parent = |(index, span): (usize, &Span)| {
-            let parent = index_by_id.get(&span.parent_span_id?).copied();
-            parent.filter(|parent| *parent != index)
-        };
-        let parents: Vec<Option<usize>> = spans.iter().enumerate().map(parent).collect();
+        let parents = resolve_tree(spans.iter().map(Into::into));
+        let parents: Vec<Option<usize>> = parents.into_iter().map(ParentRef::index).collect();
         let mut children = vec![Vec::new(); spans.len()];
         for (index, parent) in parents.iter().enumerate() {
             if let Some(children) = parent.and_then(|parent| children.get_mut(parent)) {

@@ -1,6 +1,6 @@
 //! The service graph: which services call each other, with call counts, latencies and errors.
 //!
-//! [`CallMatcher`] defines what a call is, after [`separate_shared_ids`] has handled spans that share an id. A plan's
+//! [`CallMatcher`] defines what a call is, once the [parents](common_model::span::parents) are resolved. A plan's
 //! time range and filter apply to the span that represents the call: the server span or, if none was recorded, the
 //! client span. The other spans of the trace may be outside the range.
 //!
@@ -30,13 +30,13 @@ use std::time::Duration;
 
 pub use edge::CallGroup;
 pub use links::{MESSAGING_OPERATION_KEYS, RECEIVE_OPERATION, message_link_filter, message_links};
-pub use pairing::{CallMatcher, GraphSpan, PairedCall, ParentRef};
+pub use pairing::{CallMatcher, GraphSpan, PairedCall};
 pub use peer::{
     DATABASE_KEYS, DB_NAMESPACE_KEY, PEER_ADDRESS_KEY, PEER_PORT_KEY, PEER_SERVICE_KEYS, SERVER_ADDRESS_KEY,
     SERVER_PORT_KEY,
 };
 pub use service_edge::{OTHER_ADDRESSES, ServiceEdge};
-pub use shared_ids::{SharedIdDetector, separate_shared_ids};
+pub use shared_ids::SharedIdDetector;
 pub use trace_calls::add_trace_calls;
 
 /// Groups calls by their services, and computes states for each group.

@@ -15,22 +15,11 @@
 
 use super::ConnectionType;
 use common_model::span::SpanKind;
+use common_model::span::parents::ParentRef;
 use hashbrown::HashSet;
 
 /// Maximum number of ancestors that are searched for the caller of a span.
 const MAX_CALLER_SEARCH_DEPTH: usize = 64;
-
-/// The location of a span's parent within its trace.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
-pub enum ParentRef {
-    /// The span is a root.
-    #[default]
-    None,
-    /// The parent is not among the spans of the trace.
-    Missing,
-    /// The parent is at this index.
-    At(u32),
-}
 
 /// The properties of a span that are needed to derive calls.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -1,48 +1,10 @@
-//! Handles calls whose client and server spans share one span id. Zipkin clients pass their span id to the server,
-//! whose span then has the same parent or none. A Collector forwards both spans unchanged.
+//! Detects from parent references alone which traces may have a client and a server span that
+//! [share an id](common_model::span::parents), so that the ids of other traces need not be read.
 
-use super::{GraphSpan, ParentRef};
-use common_model::ids::SpanId;
+use super::GraphSpan;
 use common_model::span::SpanKind;
-use hashbrown::HashMap;
+use common_model::span::parents::ParentRef;
 
-/// Makes each server span that shares its id with a client span a child of that client span. Children of the shared id
-/// become children of the server span. `ids` holds the span ids, in the order of `trace`.
-pub fn separate_shared_ids(trace: &mut [GraphSpan], ids: &[SpanId]) {
-    let spans = || (0..).zip(trace.iter()).zip(ids);
-    let mut clients: HashMap<SpanId, (u32, ParentRef)> = HashMap::new();
-    for ((index, node), id) in spans().filter(|((_, node), _)| node.kind == SpanKind::CLIENT) {
-        clients.entry(*id).or_insert((index, node.parent));
-    }
-    let mut servers = HashMap::new();
-    let mut callers = Vec::new();
-    for ((index, node), id) in spans().filter(|((_, node), _)| node.kind == SpanKind::SERVER) {
-        if let Some((client, parent)) = clients.get(id)
-            && [*parent, ParentRef::None].contains(&node.parent)
-        {
-            servers.entry(*id).or_insert(index);
-            callers.push((index, *client));
-        }
-    }
-    if callers.is_empty() {
-        return;
-    }
-    for node in trace.iter_mut() {
-        if let ParentRef::At(parent) = node.parent
-            && let Some(server) = ids.get(parent as usize).and_then(|id| servers.get(id))
-        {
-            node.parent = ParentRef::At(*server);
-        }
-    }
-    for (server, client) in callers {
-        if let Some(node) = trace.get_mut(server as usize) {
-            node.parent = ParentRef::At(client);
-        }
-    }
-}
-
-/// Detects from parent references alone which traces may have shared span ids, so that the ids of other traces need not
-/// be read.
 #[derive(Debug, Default)]
 pub struct SharedIdDetector {
     /// For each span index, true if the span is the parent of a client span.
@@ -65,8 +27,9 @@ impl SharedIdDetector {
                 ParentRef::At(_) => {}
             }
         }
-        let mut servers = trace.iter().filter(|node| node.kind == SpanKind::SERVER);
-        servers.any(|node| match node.parent {
+        let mut servers = (0..).zip(trace).filter(|(_, node)| node.kind == SpanKind::SERVER);
+        servers.any(|(index, node)| match node.parent {
+            ParentRef::At(parent) if parent == index => true,
             ParentRef::None | ParentRef::Missing => top_level_spans > 1,
             ParentRef::At(parent) => self
                 .has_client_child

@@ -3,6 +3,7 @@
 use super::*;
 use common_model::ids::SpanId;
 use common_model::span::SpanKind;
+use common_model::span::parents::{ParentRef, separate_shared_ids};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -249,7 +250,9 @@ fn client_and_server_spans_with_a_shared_id_form_one_call() {
         assert!(SharedIdDetector::default().may_have_shared_ids(&trace), "{trace:?}");
         let ids: Vec<SpanId> = ids.into_iter().map(|id| SpanId([id; 8])).collect();
         let mut separated = trace.clone();
-        separate_shared_ids(&mut separated, &ids);
+        let (mut parents, kinds): (Vec<_>, Vec<_>) = trace.iter().map(|node| (node.parent, node.kind)).unzip();
+        separate_shared_ids(&mut parents, &ids, &kinds);
+        (separated.iter_mut().zip(parents)).for_each(|(node, parent)| node.parent = parent);
         let calls: Vec<_> = matched_calls(&separated).into_iter().collect();
         let expected: Vec<_> = expected.into_iter().map(|call| (call, 1)).collect();
         assert_eq!(calls, expected, "{trace:?}");

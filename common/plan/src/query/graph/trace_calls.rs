@@ -2,14 +2,14 @@
 
 use super::{
     CallMatcher, CallMeasurement, CallSide, ConnectionType, DATABASE_KEYS, DB_NAMESPACE_KEY, GraphSpan,
-    PEER_ADDRESS_KEY, PEER_PORT_KEY, PEER_SERVICE_KEYS, PairedCall, ParentRef, SERVER_ADDRESS_KEY, ServiceGraphQuery,
-    UNKNOWN_CALLER, message_links, message_wait_nanos, separate_shared_ids,
+    PEER_ADDRESS_KEY, PEER_PORT_KEY, PEER_SERVICE_KEYS, PairedCall, SERVER_ADDRESS_KEY, ServiceGraphQuery,
+    UNKNOWN_CALLER, message_links, message_wait_nanos,
 };
 use crate::contract::{QueryContext, QueryError};
 use crate::query::derived::DerivedField;
 use crate::query::eval::first_value;
 use crate::query::{AggregateGroups, Column, GroupKey, GroupKeyValue};
-use common_model::ids::SpanId;
+use common_model::span::parents::{ParentRef, ParentResolver};
 use common_model::span::{Span, SpanKind, StatusCode, Trace};
 use hashbrown::HashMap;
 
@@ -24,17 +24,12 @@ pub fn add_trace_calls(
 ) -> Result<(), QueryError> {
     context.check()?;
     let mut names = ServiceNameInterner::new();
-    let mut positions: HashMap<SpanId, u32> = HashMap::with_capacity(trace.spans.len());
-    for (position, span) in (0..).zip(&trace.spans) {
-        positions.entry(span.span_id).or_insert(position);
-    }
-    let mut nodes: Vec<GraphSpan> = trace
-        .spans
-        .iter()
-        .map(|span| node(query, span, &positions, &mut names))
+    let mut resolver = ParentResolver::default();
+    let parents = resolver.resolve(trace.spans.iter().map(Into::into));
+    let spans = trace.spans.iter().zip(parents);
+    let nodes: Vec<GraphSpan> = spans
+        .map(|(span, parent)| node(query, span, *parent, &mut names))
         .collect();
-    let ids: Vec<SpanId> = trace.spans.iter().map(|span| span.span_id).collect();
-    separate_shared_ids(&mut nodes, &ids);
     CallMatcher::default().for_each_call(&nodes, |call| {
         if let Some(span) = trace
             .spans
@@ -74,12 +69,7 @@ impl ServiceNameInterner {
     }
 }
 
-fn node(
-    query: &ServiceGraphQuery,
-    span: &Span,
-    positions: &HashMap<SpanId, u32>,
-    names: &mut ServiceNameInterner,
-) -> GraphSpan {
+fn node(query: &ServiceGraphQuery, span: &Span, parent: ParentRef, names: &mut ServiceNameInterner) -> GraphSpan {
     let service = GroupKey {
         column: Column::service(),
         bucket: None,
@@ -95,13 +85,8 @@ fn node(
     };
     let is_by_address = address.is_some();
     let peer = peer.or(address.map(|(key, _)| key));
-    let parent = span.parent_span_id.map(|id| positions.get(&id).copied());
     GraphSpan {
-        parent: match parent {
-            None => ParentRef::None,
-            Some(None) => ParentRef::Missing,
-            Some(Some(index)) => ParentRef::At(index),
-        },
+        parent,
         kind: span.kind,
         service: names.intern(key),
         peer: peer.map_or(0, |peer| names.intern(peer)),

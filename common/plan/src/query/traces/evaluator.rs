@@ -90,9 +90,8 @@ impl<'t> TraceEvaluator<'t> {
             SpanRelation::Descendant => encloses(target, span),
             SpanRelation::Ancestor => encloses(span, target),
             SpanRelation::Sibling => {
-                let one = self.spans.node(span).parent;
-                let other = self.spans.node(target).parent;
-                span != target && !one.is_zero() && one == other
+                let [one, other] = [span, target].map(|span| self.forest().sibling_key(self.spans, span));
+                span != target && one.is_some() && one == other
             }
         }
     }

@@ -4,6 +4,8 @@ use super::table::TraceSpans;
 use super::{RelationMode, SpanRelation};
 use common_model::ids::SpanId;
 use common_model::invariant::DebugUnwrap;
+use common_model::span::SpanKind;
+use common_model::span::parents::{ParentRef, SpanLineage, resolve_tree};
 use std::collections::HashMap;
 
 /// Marks a span without a parent.
@@ -18,9 +20,26 @@ pub(super) struct SpanForest {
     order: Vec<u32>,
 }
 
+/// What siblings have in common. Their parent need not be stored.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum SiblingKey {
+    ParentId(SpanId),
+    /// The client span whose id a server span shares.
+    Client(u32),
+}
+
 impl SpanForest {
     pub(super) fn new(spans: &TraceSpans<'_>) -> Self {
-        let mut parents = resolve_parents(spans);
+        let lineages = spans.nodes().map(|node| SpanLineage {
+            id: node.span_id,
+            parent: Some(node.parent).filter(|parent| !parent.is_zero()),
+            kind: SpanKind(node.kind),
+        });
+        let parents = resolve_tree(lineages).into_iter().map(|parent| match parent {
+            ParentRef::At(index) => index,
+            ParentRef::None | ParentRef::Missing => NO_PARENT,
+        });
+        let parents: Vec<u32> = parents.collect();
         let order = if parents
             .iter()
             .zip(0..)
@@ -29,7 +48,7 @@ impl SpanForest {
             // The common case if clocks are in sync: parents already precede their children.
             (0..spans.len()).collect()
         } else {
-            topological_order(&mut parents)
+            topological_order(&parents)
         };
         Self { parents, order }
     }
@@ -116,9 +135,32 @@ impl SpanForest {
                     }
                 }
             }
-            SpanRelation::Sibling => mark_siblings(spans, targets, &mut found),
+            SpanRelation::Sibling => self.mark_siblings(spans, targets, &mut found),
         }
         found
+    }
+
+    fn mark_siblings(&self, spans: &TraceSpans<'_>, targets: &[u32], found: &mut [bool]) {
+        let mut targets_by_parent: HashMap<SiblingKey, u32> = HashMap::new();
+        for key in targets.iter().filter_map(|span| self.sibling_key(spans, *span)) {
+            *targets_by_parent.entry(key).or_default() += 1;
+        }
+        let is_target = membership_flags(found.len(), targets);
+        for ((found, is_target), span) in found.iter_mut().zip(is_target).zip(0..) {
+            let target_count = self
+                .sibling_key(spans, span)
+                .and_then(|key| targets_by_parent.get(&key));
+            *found = target_count.is_some_and(|count| *count > u32::from(is_target));
+        }
+    }
+
+    /// Returns `None` for a root.
+    pub(super) fn sibling_key(&self, spans: &TraceSpans<'_>, span: u32) -> Option<SiblingKey> {
+        let parent_id = spans.node(span).parent;
+        match self.parent(span) {
+            Some(parent) if spans.node(parent).span_id != parent_id => Some(SiblingKey::Client(parent)),
+            _ => (!parent_id.is_zero()).then_some(SiblingKey::ParentId(parent_id)),
+        }
     }
 
     /// Returns the nested set bounds of each span, which come from numbering every span before and after all its
@@ -156,19 +198,6 @@ impl SpanForest {
     }
 }
 
-fn mark_siblings(spans: &TraceSpans<'_>, targets: &[u32], found: &mut [bool]) {
-    let mut targets_by_parent: HashMap<SpanId, u32> = HashMap::new();
-    for span in targets {
-        *targets_by_parent.entry(spans.node(*span).parent).or_default() += 1;
-    }
-    targets_by_parent.remove(&SpanId::default());
-    let is_target = membership_flags(found.len(), targets);
-    for ((found, is_target), node) in found.iter_mut().zip(is_target).zip(spans.nodes()) {
-        let target_count = targets_by_parent.get(&node.parent).copied().unwrap_or_default();
-        *found = target_count > u32::from(is_target);
-    }
-}
-
 fn membership_flags(len: usize, members: &[u32]) -> Vec<bool> {
     let mut flags = vec![false; len];
     members.iter().for_each(|span| set_at(&mut flags, *span, true));
@@ -189,71 +218,20 @@ fn number_at(numbers: &[u32], span: u32) -> u32 {
     numbers.get(span as usize).copied().debug_unwrap_or_default()
 }
 
-/// In traces with up to this many spans, parents are found by linear search instead of a hash map.
-const MAX_LINEAR_SEARCH_SPANS: u32 = 24;
-
-fn resolve_parents(spans: &TraceSpans<'_>) -> Vec<u32> {
-    if spans.len() <= MAX_LINEAR_SEARCH_SPANS {
-        let find_index = |id: SpanId| spans.nodes().position(|node| node.span_id == id);
-        let parent = |id: SpanId| {
-            if id.is_zero() {
-                NO_PARENT
-            } else {
-                find_index(id).map_or(NO_PARENT, |index| index as u32)
-            }
-        };
-        return spans.nodes().map(|node| parent(node.parent)).collect();
-    }
-    let mut index_by_id: HashMap<SpanId, u32> = HashMap::with_capacity(spans.len() as usize);
-    for (index, node) in (0..).zip(spans.nodes()) {
-        index_by_id.entry(node.span_id).or_insert(index);
-    }
-    let parent = |id: SpanId| {
-        if id.is_zero() {
-            NO_PARENT
-        } else {
-            index_by_id.get(&id).copied().unwrap_or(NO_PARENT)
-        }
-    };
-    spans.nodes().map(|node| parent(node.parent)).collect()
-}
-
-/// Returns all spans with parents before their children. Breaks each cycle by removing the parent of its first span.
-fn topological_order(parents: &mut [u32]) -> Vec<u32> {
-    /// The traversal state of a span.
-    #[derive(Clone, Copy, PartialEq)]
-    enum VisitState {
-        New,
-        /// On the path from the current span toward its root.
-        OnPath,
-        Done,
-    }
-    let mut states = vec![VisitState::New; parents.len()];
+/// Returns all spans with parents before their children. `parents` must have no cycles.
+fn topological_order(parents: &[u32]) -> Vec<u32> {
+    let mut is_visited = vec![false; parents.len()];
     let mut order = Vec::with_capacity(parents.len());
-    let mut path = Vec::new();
     for first in 0..parents.len() as u32 {
+        let path_start = order.len();
         let mut span = first;
-        // Walk up to a root or to a span that is already done.
-        while let Some(state) = states.get_mut(span as usize).filter(|state| **state == VisitState::New) {
-            *state = VisitState::OnPath;
-            path.push(span);
+        // Walk up to a root or to a span that is already in the order.
+        while let Some(is_visited) = is_visited.get_mut(span as usize).filter(|is_visited| !**is_visited) {
+            *is_visited = true;
+            order.push(span);
             span = number_at(parents, span);
         }
-        if states.get(span as usize) == Some(&VisitState::OnPath) {
-            let start = path.iter().position(|other| *other == span).debug_unwrap_or_default();
-            let cycle = path.split_off(start);
-            let root = cycle.iter().copied().min().unwrap_or(span);
-            set_at(parents, root, NO_PARENT);
-            // Rotate the cycle so that the new root comes last. The path is then emitted in reverse, from the root
-            // down.
-            let root_position = cycle.iter().position(|other| *other == root).debug_unwrap_or_default();
-            let (above, below) = cycle.split_at(root_position + 1);
-            path.extend(below.iter().chain(above));
-        }
-        for span in path.drain(..).rev() {
-            set_at(&mut states, span, VisitState::Done);
-            order.push(span);
-        }
+        order.get_mut(path_start..).debug_unwrap_or_default().reverse();
     }
     order
 }

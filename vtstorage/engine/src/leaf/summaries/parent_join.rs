@@ -1,13 +1,14 @@
 //! Rules out the traces in which no span of one kind has a parent of another kind. It joins parent ids with span ids, so
-//! it also works for traces that are split over several blocks, and for spans that share an id.
+//! it also works for traces that are split over several blocks, and for spans that have the same id.
 
 use super::locate::{BlockTraceParts, TracePart};
 use crate::leaf::fanout::map_in_parallel;
 use crate::leaf::filter::RowFilter;
 use crate::leaf::query::LeafQuery;
+use common_model::span::SpanKind;
 use common_plan::contract::QueryError;
 use common_plan::query::traces::{RelationMode, SpanRelation, SpanSelector, SpanSetStage, candidate_filter};
-use common_plan::query::{Column, SpanField};
+use common_plan::query::{Column, Predicate, SpanField, SpanFilter};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use vtstorage_disk::error::StorageError;
@@ -18,8 +19,16 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 const BITS_PER_TRACE: usize = 256;
 
 pub(super) struct ParentJoin {
+    by_parent_id: JoinSides,
+    /// A server span may be the child of the client span [with its own id](common_model::span::parents).
+    by_shared_id: JoinSides,
+}
+
+struct JoinSides {
     parents: RowFilter,
     children: RowFilter,
+    /// The field of a child that has the id of its parent.
+    reference: SpanField,
 }
 
 /// A set of numbers that several threads add to. Numbers beyond its size wrap around.
@@ -67,9 +76,22 @@ impl ParentJoin {
             (SpanRelation::Parent, (SpanSelector::Spans(left), SpanSelector::Spans(right))) => (right, left),
             _ => return Ok(None),
         };
+        let [parents, children] = [parents, children].map(|filter| candidate_filter(filter, &[]));
+        let has_kind = |kind: SpanKind| {
+            let kind = kind.0.into();
+            SpanFilter::Test(Column::Field(SpanField::Kind), Predicate::Int { min: kind, max: kind })
+        };
         Ok(Some(Self {
-            parents: RowFilter::compile(&candidate_filter(parents, &[]))?,
-            children: RowFilter::compile(&candidate_filter(children, &[]))?,
+            by_parent_id: JoinSides {
+                parents: RowFilter::compile(&parents)?,
+                children: RowFilter::compile(&children)?,
+                reference: SpanField::ParentSpanId,
+            },
+            by_shared_id: JoinSides {
+                parents: RowFilter::compile(&parents.and(has_kind(SpanKind::CLIENT)))?,
+                children: RowFilter::compile(&children.and(has_kind(SpanKind::SERVER)))?,
+                reference: SpanField::SpanId,
+            },
         }))
     }
 
@@ -108,9 +130,11 @@ impl ParentJoin {
         source: &mut dyn RowSource,
         parts: &[TracePart],
     ) -> Result<(), StorageError> {
-        for (trace, hash) in id_hashes(query, source, parts, &self.parents, SpanField::SpanId)? {
-            state.parent_hashes.insert(hash);
-            state.traces_with_parents.insert(trace);
+        for (salt, sides) in self.joins() {
+            for (trace, hash) in id_hashes(query, source, parts, &sides.parents, SpanField::SpanId)? {
+                state.parent_hashes.insert(hash ^ salt);
+                state.traces_with_parents.insert(trace);
+            }
         }
         Ok(())
     }
@@ -124,12 +148,19 @@ impl ParentJoin {
     ) -> Result<(), StorageError> {
         let mut parts = parts.to_vec();
         parts.retain(|part| state.traces_with_parents.contains(part.trace.into()));
-        for (trace, hash) in id_hashes(query, source, &parts, &self.children, SpanField::ParentSpanId)? {
-            if state.parent_hashes.contains(hash) {
-                state.joined_traces.insert(trace);
+        for (salt, sides) in self.joins() {
+            for (trace, hash) in id_hashes(query, source, &parts, &sides.children, sides.reference)? {
+                if state.parent_hashes.contains(hash ^ salt) {
+                    state.joined_traces.insert(trace);
+                }
             }
         }
         Ok(())
+    }
+
+    /// Returns each join with a number that keeps its hashes apart. A span would otherwise match its own id.
+    fn joins(&self) -> [(u64, &JoinSides); 2] {
+        [(0, &self.by_parent_id), (1, &self.by_shared_id)]
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod long_traces;
 mod roots;
+mod shared_ids;
 mod slices;
 
 use crate::leaf::aggregate::tests::{self as aggregates, groups};

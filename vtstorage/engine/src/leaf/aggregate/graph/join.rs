@@ -6,10 +6,9 @@ use super::fragments::LoadedFragments;
 use super::values::ValueInterner;
 use super::{RunningGraphQuery, SourceCalls, TRACES_PER_YIELD, map_in_parallel};
 use crate::leaf::fragments::TraceFragment;
-use common_model::ids::SpanId;
-use common_plan::query::graph::{CallMatcher, GraphSpan, ParentRef, SharedIdDetector, separate_shared_ids};
+use common_model::span::parents::{ParentRef, ParentResolver, SpanLineage};
+use common_plan::query::graph::{CallMatcher, GraphSpan};
 use common_plan::schedule::maybe_yield;
-use hashbrown::HashMap;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -18,9 +17,6 @@ use vtstorage_disk::error::StorageError;
 
 /// Maximum number of parallel tasks. Each task groups calls for every target, so more tasks duplicate more work.
 const MAX_TASKS: usize = 8;
-
-/// In a trace with up to this many spans, a linear search finds a parent faster than a hash map.
-const MAX_LINEAR_SEARCH_SPANS: usize = 48;
 
 /// Joins all fragments of a set of traces.
 pub(super) struct FragmentJoin {
@@ -46,10 +42,8 @@ struct LoadedSpanRef {
 struct JoinedTrace {
     spans: Vec<LoadedSpanRef>,
     nodes: Vec<GraphSpan>,
-    ids: Vec<SpanId>,
-    parent_ids: Vec<SpanId>,
-    positions_by_id: HashMap<SpanId, u32>,
-    shared_ids: SharedIdDetector,
+    lineages: Vec<SpanLineage>,
+    resolver: ParentResolver,
 }
 
 impl FragmentJoin {
@@ -111,20 +105,24 @@ impl FragmentJoin {
             self.remove_duplicates(&mut trace.spans);
         }
         trace.nodes.clear();
-        trace.ids.clear();
-        trace.parent_ids.clear();
         trace.spans.retain(|span| {
             let position = span.position as usize;
             let source = self.sources.get(span.source as usize);
             let found = source.and_then(|source| source.spans.nodes.get(position).zip(source.ids.get(position)));
             if let Some((node, ids)) = found {
                 trace.nodes.push(*node);
-                trace.ids.push(ids.span);
-                trace.parent_ids.push(ids.parent);
+                trace.lineages.push(SpanLineage {
+                    id: ids.span,
+                    parent: (node.parent != ParentRef::None).then_some(ids.parent),
+                    kind: node.kind,
+                });
             }
             found.is_some()
         });
-        trace.resolve_parents();
+        let parents = trace.resolver.resolve(trace.lineages.drain(..));
+        for (node, parent) in trace.nodes.iter_mut().zip(parents) {
+            node.parent = *parent;
+        }
     }
 
     /// Keeps the record with the earliest epoch of each span. The choice must not depend on which sources are targets,
@@ -149,37 +147,6 @@ impl FragmentJoin {
             is_duplicate
         });
         spans.extend(records.into_iter().map(|(_, _, span)| span));
-    }
-}
-
-impl JoinedTrace {
-    /// Resolves parent ids to positions. All children of an id get the same parent, even if a client and a server span
-    /// share that id. [`separate_shared_ids`] relies on this.
-    fn resolve_parents(&mut self) {
-        let is_small = self.ids.len() <= MAX_LINEAR_SEARCH_SPANS;
-        if !is_small {
-            self.positions_by_id.clear();
-            for (position, id) in (0..).zip(&self.ids) {
-                self.positions_by_id.entry(*id).or_insert(position);
-            }
-        }
-        for (node, parent) in self.nodes.iter_mut().zip(&self.parent_ids) {
-            if node.parent == ParentRef::None {
-                continue;
-            }
-            let position = if is_small {
-                self.ids
-                    .iter()
-                    .position(|id| id == parent)
-                    .map(|position| position as u32)
-            } else {
-                self.positions_by_id.get(parent).copied()
-            };
-            node.parent = position.map_or(ParentRef::Missing, ParentRef::At);
-        }
-        if self.shared_ids.may_have_shared_ids(&self.nodes) {
-            separate_shared_ids(&mut self.nodes, &self.ids);
-        }
     }
 }
 

@@ -4,8 +4,9 @@
 use super::calls::CallCollector;
 use super::spans::GraphSpanList;
 use super::{MEMORY_PURPOSE, RunningGraphQuery, SourceCalls, TRACES_PER_YIELD, shared_ids};
+use common_model::span::parents::ParentRef;
 use common_plan::contract::QueryError;
-use common_plan::query::graph::{CallMatcher, ParentRef};
+use common_plan::query::graph::CallMatcher;
 use common_plan::schedule::maybe_yield;
 use std::ops::Range;
 use vtstorage_disk::error::StorageError;

@@ -6,10 +6,10 @@ use super::values::is_name;
 use crate::leaf::aggregate::matched_rows::MatchedRows;
 use common_model::invariant::DebugUnwrap;
 use common_model::span::SpanKind;
+use common_model::span::parents::ParentRef;
 use common_plan::query::derived::DerivedField;
 use common_plan::query::graph::{
-    DATABASE_KEYS, DB_NAMESPACE_KEY, GraphSpan, PEER_ADDRESS_KEY, PEER_PORT_KEY, PEER_SERVICE_KEYS, ParentRef,
-    SERVER_ADDRESS_KEY,
+    DATABASE_KEYS, DB_NAMESPACE_KEY, GraphSpan, PEER_ADDRESS_KEY, PEER_PORT_KEY, PEER_SERVICE_KEYS, SERVER_ADDRESS_KEY,
 };
 use common_plan::query::{Column, GroupKeyValue};
 use hashbrown::HashMap;

@@ -7,7 +7,8 @@
 
 use crate::leaf::aggregate::matched_rows::MatchedRows;
 use common_model::ids::SpanId;
-use common_plan::query::graph::{GraphSpan, SharedIdDetector, separate_shared_ids};
+use common_model::span::parents::separate_shared_ids;
+use common_plan::query::graph::{GraphSpan, SharedIdDetector};
 use common_plan::query::{Column, SpanField};
 use std::ops::Range;
 use vtstorage_disk::error::StorageError;
@@ -43,7 +44,11 @@ pub(super) fn separate_in_block(
     for positions in candidates {
         let end = first + positions.len();
         if let (Some(nodes), Some(ids)) = (nodes.get_mut(positions), ids.get(first..end)) {
-            separate_shared_ids(nodes, ids);
+            let (mut parents, kinds): (Vec<_>, Vec<_>) = nodes.iter().map(|node| (node.parent, node.kind)).unzip();
+            separate_shared_ids(&mut parents, ids, &kinds);
+            for (node, parent) in nodes.iter_mut().zip(parents) {
+                node.parent = parent;
+            }
         }
         first = end;
     }
