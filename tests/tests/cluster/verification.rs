@@ -156,6 +156,10 @@ fn a_repair_waits_for_disk_space_and_the_node_keeps_its_spans_when_it_returns() 
     cluster.wait("the repair has ended", || {
         cluster.status("/cluster/status")["in_sync"] == true
     });
+    // Until today has blocks, a transfer compares its spans in one step with yesterday's, and would copy both.
+    for node in &cluster.storage[..2] {
+        assert_eq!(node.post("/internal/force_flush", "", b"").0, 200);
+    }
     let repaired_bytes = total(&cluster, "vt_transfer_bytes_total");
     cluster.storage[2].start_again();
     cluster.wait("the node receives slots", || {
