@@ -23,7 +23,7 @@ use vtstorage_format::block::{BlockId, BlockLocation, StoredBlock};
 use vtstorage_format::rollup::{BlockBitmap, BlockKey, RollupCorrection, RollupRow};
 
 /// Up to this many late traces of a block, or of the heads, are looked up in the index. More are searched for only in
-/// the blocks that are close to them in time.
+/// the rollups that are close to them in time.
 const MAX_LOOKUPS: usize = 1_024;
 
 /// A rollup is built again if more than one in this many of its traces has late spans, and more than [`MAX_LOOKUPS`].
@@ -260,14 +260,15 @@ impl LateSpanCheck<'_> {
         let mut blocks = Vec::new();
         let mut windows = Vec::new();
         for LateTraces { traces, reach } in sources {
+            let reach = self.extend_to_whole_rollups(*reach);
             let looked_up = if traces.hashes.len() <= MAX_LOOKUPS {
                 &traces.hashes
             } else {
-                windows.push(*reach);
+                windows.push(reach);
                 &traces.early
             };
             let since = if traces.early.is_empty() {
-                self.first_start_near(traces.starts.start).min(reach.start)
+                reach.start
             } else {
                 UnixNanos(0)
             };
@@ -304,11 +305,11 @@ impl LateSpanCheck<'_> {
         Ok(())
     }
 
-    /// Returns the earliest start in the rollups whose spans are expected to have children at `time`.
-    fn first_start_near(&self, time: UnixNanos) -> UnixNanos {
+    /// Extends a time range to cover each rollup that it overlaps. Any span of these may be related to a late one.
+    fn extend_to_whole_rollups(&self, range: TimeRange) -> TimeRange {
         let starts = self.rollups.iter().map(|rollup| rollup.scope.starts);
-        let near = starts.filter(|starts| with_margin(*starts).end >= time);
-        near.map(|starts| starts.start).min().unwrap_or(time)
+        let overlapping = starts.filter(|starts| starts.overlaps(range.start, range.end));
+        overlapping.fold(range, TimeRange::hull)
     }
 
     /// Adds the changes to the calls of some traces to the effects on `rollups`.

@@ -170,6 +170,10 @@ async fn a_late_child_corrects_a_block_that_ended_long_before_its_rollup() {
     let [_, _, server] = trace(1);
     write_spans(&engine, &[starting_at(30, server)]).await;
     assert_eq!(compare_corrected(&engine, &extent).await, all_rows - 1);
+    // The heads then have more traces than are looked up in the index.
+    let others = (400..1_500).map(|number| starting_at(30, trace(number)[0].clone()));
+    write_spans(&engine, &Vec::from_iter(others)).await;
+    assert_eq!(compare_corrected(&engine, &extent).await, all_rows - 1);
 }
 
 #[tokio::test]
