@@ -25,12 +25,12 @@ mod numbers;
 mod pick_span;
 mod prepared;
 pub(super) mod rollup;
-pub(super) mod rooted;
 #[cfg(test)]
 pub(super) mod tests;
 mod uniq;
 mod update;
 pub(super) mod usage;
+pub(super) mod whole_traces;
 
 use super::fanout;
 use super::filter::ColumnReuse;

@@ -25,6 +25,9 @@ pub struct ColdPartitions {
 impl ColdPartitions {
     pub(super) fn add_to(self, query: &mut LeafQuery) {
         query.view.retain_from(self.first_local_day);
+        // The ids of cold blocks are unrelated to those of local ones.
+        let joined = &mut Arc::make_mut(&mut query.adjacency).partitions;
+        joined.retain(|day, _| *day >= self.first_local_day);
         query.index = Arc::new(TieredTraceIndex {
             first_local_day: self.first_local_day,
             local_view: query.view.clone(),

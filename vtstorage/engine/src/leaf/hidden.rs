@@ -67,9 +67,7 @@ impl HiddenRowFilter {
                 continue;
             };
             match &spans.traces {
-                HiddenTraces::Listed(traces) => {
-                    blocks.extend(window.blocks_with(query, traces)?.into_iter().map(|found| found.block));
-                }
+                HiddenTraces::Listed(traces) => blocks.extend(window.blocks_with(query, traces)?),
                 HiddenTraces::Unlisted { slots, .. } => {
                     let is_affected = |block: &Arc<StoredBlock>| {
                         let summary = &block.summary;

@@ -7,7 +7,7 @@ use super::group_filters::GroupFilterProbe;
 use super::hidden::HiddenRowFilter;
 use super::summaries::DistantSearch;
 use super::weights;
-use crate::store::{HeadBatch, HeadReaderGuard, RollupStore, StoreView, UsageMeter};
+use crate::store::{BlockAdjacency, HeadBatch, HeadReaderGuard, RollupStore, StoreView, UsageMeter};
 use common_cluster::{Extent, SlotSet};
 use common_model::ids::{Epoch, TenantId};
 use common_model::otlp::ResourceCache;
@@ -82,6 +82,8 @@ pub(super) struct LeafQuery {
     /// Lets the store stop the query if the heads in `view` take too much memory after their flush.
     pub(super) head_reader: Option<HeadReaderGuard>,
     pub(super) index: Arc<dyn TraceIndex>,
+    /// Spares most lookups in `index`.
+    pub(super) adjacency: Arc<BlockAdjacency>,
     pub(super) pool: Arc<QueryThreadPool>,
     /// `None` if the view does not belong to a store.
     pub(super) meter: Option<UsageMeter>,
@@ -168,6 +170,7 @@ impl LeafQuery {
             view,
             head_reader: None,
             index,
+            adjacency: Arc::default(),
             pool,
             meter: None,
             rollups: None,

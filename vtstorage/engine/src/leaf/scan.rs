@@ -6,7 +6,6 @@ use super::rows::{ScanSource, SourceReader};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::StoredBlock;
 
 /// Returns the heads and blocks that may have matching spans in the plan's time range.
 pub(super) fn candidate_sources(query: &LeafQuery) -> Result<Vec<ScanSource>, StorageError> {
@@ -14,13 +13,6 @@ pub(super) fn candidate_sources(query: &LeafQuery) -> Result<Vec<ScanSource>, St
     Ok(heads
         .chain(query.matching_blocks()?.into_iter().map(ScanSource::Block))
         .collect())
-}
-
-/// Returns all heads of the tenant, followed by `blocks`, newest first.
-pub(super) fn heads_and_blocks(query: &LeafQuery, mut blocks: Vec<Arc<StoredBlock>>) -> Vec<ScanSource> {
-    blocks.sort_by_key(|block| std::cmp::Reverse(block.summary.max_start));
-    let heads = query.heads().cloned().map(ScanSource::Head);
-    heads.chain(blocks.into_iter().map(ScanSource::Block)).collect()
 }
 
 /// Calls `work` with each source, restricted to the extent. Sources are started in order until `work` breaks.

@@ -10,7 +10,7 @@ use crate::store::HeadBatch;
 use common_model::ids::TraceId;
 use common_model::value::AttrValue;
 use common_plan::query::{Column, SpanField, TraceOrder};
-use hashbrown::{HashMap, HashSet};
+use hashbrown::HashMap;
 use parking_lot::Mutex;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -47,15 +47,11 @@ impl TopTracesState {
     }
 }
 
-/// The set of traces that a search is restricted to.
-pub(super) type SearchCandidates = Arc<HashSet<TraceId>>;
-
 /// Specifies which traces a search returns.
-#[derive(Clone)]
-pub(super) struct TraceSearchSpec {
-    pub(super) limit: usize,
-    pub(super) order: TraceOrder,
-    pub(super) candidates: Option<SearchCandidates>,
+#[derive(Clone, Copy)]
+struct TraceSearchSpec {
+    limit: usize,
+    order: TraceOrder,
 }
 
 /// Returns the top `limit` matching traces with their ranks.
@@ -64,20 +60,7 @@ pub(super) fn search(
     limit: usize,
     order: TraceOrder,
 ) -> Result<Vec<(u64, TraceId)>, StorageError> {
-    let candidates = None;
-    search_with(
-        query,
-        &TraceSearchSpec {
-            limit,
-            order,
-            candidates,
-        },
-    )
-}
-
-/// Returns the matching traces that `spec` selects, with their ranks.
-pub(super) fn search_with(query: &Arc<LeafQuery>, spec: &TraceSearchSpec) -> Result<Vec<(u64, TraceId)>, StorageError> {
-    let TraceSearchSpec { limit, order, .. } = *spec;
+    let spec = TraceSearchSpec { limit, order };
     if limit == 0 {
         return Ok(Vec::new());
     }
@@ -102,12 +85,12 @@ pub(super) fn search_with(query: &Arc<LeafQuery>, spec: &TraceSearchSpec) -> Res
 
 fn search_blocks(
     query: &Arc<LeafQuery>,
-    spec: &TraceSearchSpec,
+    spec: TraceSearchSpec,
     state: TopTracesState,
 ) -> Result<TopTracesState, StorageError> {
     let scan = Arc::new(TraceSearchScan {
         query: query.clone(),
-        spec: spec.clone(),
+        spec,
         state: Mutex::new(state),
     });
     let shared = scan.clone();
@@ -142,7 +125,7 @@ impl TraceSearchScan {
             return Ok(ControlFlow::Continue(()));
         }
         let found = self.query.read_block(block, |rows| {
-            let found = top_traces_in_source(&self.query, rows, &self.spec, threshold)?;
+            let found = top_traces_in_source(&self.query, rows, self.spec, threshold)?;
             if found.is_some() {
                 self.query.record_block_scanned();
             }
@@ -163,21 +146,14 @@ fn can_stop(top: &TopTraces, max_rank: u64) -> bool {
 fn top_traces_in_source(
     query: &LeafQuery,
     rows: &mut dyn RowSource,
-    spec: &TraceSearchSpec,
+    spec: TraceSearchSpec,
     threshold: Option<u64>,
 ) -> Result<Option<HashMap<TraceId, u64>>, StorageError> {
-    let TraceSearchSpec { limit, order, .. } = *spec;
-    let Some(mut matching) = rows_reaching_threshold(query, rows, order, threshold)? else {
+    let TraceSearchSpec { limit, order } = spec;
+    let Some(matching) = rows_reaching_threshold(query, rows, order, threshold)? else {
         return Ok(None);
     };
     query.record_rows_scanned(rows);
-    if let Some(candidates) = &spec.candidates {
-        let mut kept = RowSet::empty(matching.row_count());
-        let traces = rows.trace_runs(query.tenant(), &matching)?.into_iter();
-        let traces = traces.filter(|(trace, _)| candidates.contains(trace));
-        traces.for_each(|(_, rows)| kept.insert_range(rows));
-        matching.intersect(&kept);
-    }
     if matching.is_empty() {
         return Ok(Some(HashMap::new()));
     }

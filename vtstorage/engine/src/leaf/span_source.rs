@@ -83,6 +83,7 @@ fn build_query(
     let max_trace_duration = index.max_trace_duration().filter(|_| !context.is_for_erasure());
     let rollups = (!context.is_for_erasure()).then(|| engine.rollups().clone());
     let group_filters = index.group_filters();
+    let adjacency = index.adjacency();
     let mut query = LeafQuery::new(plan, context, view, index, engine.query_pool().clone())?;
     query.max_trace_duration = max_trace_duration;
     query.meter = Some(engine.usage_meter());
@@ -90,6 +91,7 @@ fn build_query(
     let head_bytes = query.view.retain_heads_of(query.plan.tenant);
     // An erasure would have to start again. It also relies on no derived data.
     if !query.context.is_for_erasure() {
+        query.adjacency = adjacency;
         query.group_filters = GroupFilterProbe::new(group_filters, &query.filter);
         query.rollup_pruning = RollupPruning::new(engine.rollups().clone(), &query.plan.candidate_filter());
         query.head_reader = engine.register_head_reader(&query.context, head_bytes);

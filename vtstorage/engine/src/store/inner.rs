@@ -5,7 +5,7 @@
 //! # Locks
 //! To avoid deadlocks, locks are acquired in this order:
 //!
-//! 1. The pass lock of `expiry`, then the compaction lock of `reclaimer`; or the coverage of `filter_builder`.
+//! 1. The pass lock of `expiry`, then the compaction lock of `reclaimer`; or the state of either builder.
 //! 2. The commit lock of `blocks`: held to change the set of blocks and partitions, on disk and for queries. It is held
 //!    while chunks are written, which can take seconds. Appends and queries do not need it.
 //! 3. The state of `merges`; or the `writer` of `standalone` or `rollups`, or the `write_lock` of `variants` or of the
@@ -19,6 +19,7 @@
 //!    which are acquired before its index, and the corruption tracker and the sync marker writer, which each write a
 //!    small file while locked.
 
+use crate::store::adjacency_builder::AdjacencyBuilder;
 use crate::store::blocks::BlockSet;
 use crate::store::control::arrivals::ArrivalIndex;
 use crate::store::control::context::StoreContext;
@@ -77,6 +78,7 @@ pub(crate) struct StoreInner {
     pub(crate) eraser: Arc<Eraser>,
     pub(crate) usage: UsageMeter,
     pub(crate) filter_builder: FilterBuilder,
+    pub(crate) adjacency_builder: AdjacencyBuilder,
     pub(crate) rollups: Arc<RollupStore>,
     pub(crate) maintenance_signal: WorkerSignal,
 
@@ -225,6 +227,7 @@ impl StoreInner {
         Self {
             rocks: context.rocks.clone(),
             filter_builder: FilterBuilder::new(blocks.clone(), disk.clone()),
+            adjacency_builder: AdjacencyBuilder::new(context.rocks.clone(), blocks.clone(), disk.clone()),
             context,
             heads,
             blocks,

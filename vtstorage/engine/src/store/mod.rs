@@ -20,6 +20,7 @@
 //! | `usage` | Storage usage by tenant and partition |
 //! | `digest_records` | The stored digests with which replicas are compared |
 //! | `filter_builder` | Builds the group filters through which queries skip blocks |
+//! | `adjacency_builder` | Finds out which blocks share traces |
 //! | `dedup` | Keeps exactly one record of each span visible |
 //! | `flush` | Turns heads into blocks |
 //! | `rewrite` | Rewrites blocks without the rows that a filter selects |
@@ -35,6 +36,7 @@
 //! | `recovery` | Restores a consistent state after a crash or shutdown |
 //! | `engine` | [`Engine`], the facade: opens the store, runs its threads, delegates calls |
 
+mod adjacency_builder;
 mod blocks;
 mod control;
 mod corruption;
@@ -92,6 +94,7 @@ pub use engine::{CheckpointContents, Engine, ObsoleteBlocks};
 pub use hints::{Hint, HintPin, HintStore};
 pub use maintenance::gauges::EngineStats;
 pub use maintenance::settings::mark_restored;
+pub(crate) use memory::adjacency::BlockAdjacency;
 pub use memory::block_list::BlockList;
 pub(crate) use memory::block_list::TenantBlocks;
 pub(crate) use memory::readers::HeadReaderGuard;

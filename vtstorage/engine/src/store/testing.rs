@@ -177,9 +177,9 @@ pub fn entries(engine: &Engine, family: &str) -> Vec<(Vec<u8>, Vec<u8>)> {
 /// partitions, and a WAL with the spans that are in heads.
 pub fn assert_consistent(engine: &Engine) {
     let view = engine.stored_view();
-    let meta = entries(engine, families::META)
-        .into_iter()
-        .filter(|(key, _)| ![b'm', keys::QUERY_CPU].contains(&key[0]) && *key != keys::summaries_marker());
+    let meta = entries(engine, families::META).into_iter().filter(|(key, _)| {
+        ![b'm', keys::QUERY_CPU, keys::ADJACENCY].contains(&key[0]) && *key != keys::summaries_marker()
+    });
     let states = view.partitions().map(|p| {
         (
             keys::partition(p.day).to_vec(),
@@ -259,6 +259,23 @@ pub async fn quarantine_one_block(engine: &Engine, day: Date) {
 #[cfg(test)]
 pub(crate) fn cover_all_blocks(engine: &Engine) {
     engine.inner.filter_builder.cover_all_blocks();
+}
+
+#[cfg(test)]
+pub(crate) fn stop_merges(engine: &Engine) {
+    engine.inner.merges.signal.stop();
+}
+
+/// Waits until queries see the persisted adjacency.
+#[cfg(test)]
+pub(crate) fn restore_adjacency(engine: &Engine) {
+    engine.inner.adjacency_builder.restore();
+}
+
+/// Joins all blocks now.
+#[cfg(test)]
+pub(crate) fn join_all_blocks(engine: &Engine) {
+    while engine.inner.adjacency_builder.run_round() > 0 {}
 }
 
 /// Copies a directory recursively. A copy of a running store looks like the store of a killed process.

@@ -19,7 +19,6 @@ mod forest;
 mod groups;
 mod pieces;
 mod range;
-mod required;
 mod sets;
 mod summary;
 mod table;
@@ -32,7 +31,6 @@ pub use compiled::CompiledTraceQuery;
 pub use groups::{CompiledSpanGroupsQuery, SpanFunction, SpanGroupKey, SpanGroupsQuery};
 pub use pieces::PartialSummary;
 pub use range::{SearchRange, TraceHorizon};
-pub use required::required_span_filter;
 pub use summary::{MatchedSpan, MatchedSpanSet, RootSpan, SpanCounts, TraceSummary};
 pub use table::{SpanNode, TraceSpanTable, TraceSpans};
 

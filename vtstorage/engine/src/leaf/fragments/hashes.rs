@@ -4,8 +4,9 @@
 //! traces with the same hash do not produce calls between each other.
 
 use common_model::invariant::DebugUnwrap;
+use std::ops::Range;
 
-/// Distinct hashes in ascending order, with an index by their leading bits. Looking up the traces of a block reads
+/// Hashes in ascending order, with an index by their leading bits. Looking up the traces of a block reads
 /// memory in ascending order, which a hash map would not.
 pub(in crate::leaf) struct TraceHashes {
     hashes: Vec<u64>,
@@ -21,6 +22,11 @@ impl TraceHashes {
         hashes.sort();
         hashes.dedup();
         hashes.shrink_to_fit();
+        Self::from_sorted(hashes)
+    }
+
+    /// `hashes` must be in ascending order. Equal ones belong to different traces: see [`Self::numbers`].
+    pub(in crate::leaf) fn from_sorted(hashes: Vec<u64>) -> Self {
         let buckets = hashes.len().max(2).next_power_of_two();
         let shift = u64::BITS - buckets.ilog2();
         let mut bucket_starts = vec![0; buckets + 1];
@@ -77,6 +83,15 @@ impl TraceHashes {
             ),
             _ => (0, &[]),
         }
+    }
+
+    /// Returns the numbers of all traces with this hash.
+    #[inline]
+    pub(in crate::leaf) fn numbers(&self, hash: u64) -> Range<u32> {
+        let (first, candidates) = self.bucket(hash);
+        let start = candidates.partition_point(|other| *other < hash);
+        let equal = candidates.iter().skip(start).take_while(|other| **other == hash);
+        first + start as u32..first + (start + equal.count()) as u32
     }
 
     /// Returns the number of the trace with this hash.

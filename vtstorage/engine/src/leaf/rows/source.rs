@@ -25,6 +25,14 @@ pub(in crate::leaf) enum SourceReader<'r, 's> {
 }
 
 impl ScanSource {
+    /// Returns the earliest start time of its spans.
+    pub(in crate::leaf) fn min_start(&self) -> u64 {
+        match self {
+            Self::Head(head) => head.min_start,
+            Self::Block(block) => block.summary.min_start,
+        }
+    }
+
     /// Returns the latest start time of its spans.
     pub(super) fn max_start(&self) -> u64 {
         match self {

@@ -2,23 +2,18 @@
 
 use super::PreparedTraceQuery;
 use super::load::{TraceRowRuns, load_spans};
-use super::locate::{BlockTraceParts, NumberedTraces};
 use super::pieces::{PieceBudget, TracePieces, find_missing_parents};
 use super::rows::{TraceRows, read_unrestricted};
 use super::slices::SourceSlice;
-use super::whole::{HeadRowsByTrace, TraceLocations};
-use super::window::TraceWindow;
+use super::table::{MEMORY_PURPOSE, TraceTable};
 use crate::leaf::fanout;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::rows::ScanSource;
-use crate::leaf::search::BYTES_PER_TRACE;
-use crate::store::HeadBatch;
 use common_model::ids::TraceId;
 use common_plan::contract::QueryContext;
 use common_plan::query::traces::{CompiledTraceQuery, TraceSpanTable, TraceSpans};
 use common_plan::schedule::maybe_yield;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -34,62 +29,21 @@ const BATCHES_PER_THREAD: usize = 4;
 /// Batches with more spans are split, down to single traces if necessary.
 const MAX_SPANS_PER_BATCH: usize = 1 << 18;
 
-/// Describes this work in memory limit errors.
-const MEMORY_PURPOSE: &str = "evaluating conditions on whole traces";
-
-/// Says where most spans of the traces are, and which of them groups count.
-#[derive(Clone)]
-pub(super) enum SpanLoadScope {
-    Window(TraceWindow),
-    /// The window of a slice. Groups count only the spans of the slice itself.
-    Slice(Arc<SourceSlice>),
-}
-
-impl SpanLoadScope {
-    fn window(&self, query: &LeafQuery) -> TraceWindow {
-        match self {
-            Self::Window(window) => *window,
-            Self::Slice(slice) => slice.window(query),
-        }
-    }
-
-    /// True if groups count the spans of this source.
-    fn counts(&self, source: &ScanSource) -> bool {
-        match (self, source) {
-            (Self::Window(_), _) => true,
-            (Self::Slice(slice), ScanSource::Head(_)) => slice.has_heads,
-            (Self::Slice(slice), ScanSource::Block(block)) => slice.contains(block),
-        }
-    }
-}
-
-/// Calls `visit` for each distinct trace, and returns the results in any order. If the plan has a trace limit, a trace
-/// that does not fit into memory is visited once per piece, in the order of the pieces.
+/// Calls `visit` for each trace of the table that passes the prefilter, and returns the results in any order. If the plan
+/// has a trace limit, a trace that does not fit into memory is visited once per piece, in the order of the pieces.
+///
+/// If there is a `slice`, groups count only its spans.
 pub(super) fn filter_map_traces<T: Send + 'static>(
     query: &Arc<LeafQuery>,
     trace_query: &Arc<PreparedTraceQuery>,
-    traces: &[TraceId],
-    scope: SpanLoadScope,
+    mut table: TraceTable,
+    slice: Option<Arc<SourceSlice>>,
     visit: impl Fn(&CompiledTraceQuery, TraceId, &TraceSpans<'_>) -> Result<Option<T>, StorageError> + Send + Sync + 'static,
 ) -> Result<Vec<T>, StorageError> {
-    if traces.is_empty() {
-        return Ok(Vec::new());
-    }
-    let memory = query.context.scoped();
-    memory.reserve(traces.len() * BYTES_PER_TRACE, MEMORY_PURPOSE)?;
-    let traces = Arc::new(NumberedTraces::new(traces));
-    let TraceLocations { head_rows, blocks } = TraceLocations::find(query, scope.window(query), &traces)?;
-    let blocks = Arc::new(blocks);
-    let numbers = 0..traces.ids.len() as u32;
-    let mut is_kept = vec![true; traces.ids.len()];
     if let Some(prefilter) = &trace_query.prefilter {
-        let is_in_heads: Vec<bool> = numbers.clone().map(|trace| head_rows.contains_key(&trace)).collect();
-        is_kept = prefilter.survivors(query, &blocks, &is_in_heads)?;
+        table = prefilter.apply(query, table)?;
     }
-    let kept: Vec<u32> = numbers
-        .zip(&is_kept)
-        .filter_map(|(trace, is_kept)| is_kept.then_some(trace))
-        .collect();
+    let kept: Vec<u32> = table.remaining.iter().collect();
 
     // Memory per span grows with the number of loaded columns.
     let target_batches = BATCHES_PER_THREAD * query.pool.threads().max(1) * (1 + trace_query.compiled.columns().len());
@@ -98,12 +52,8 @@ pub(super) fn filter_map_traces<T: Send + 'static>(
     let runner = Arc::new(TraceBatchRunner {
         query: query.clone(),
         trace_query: trace_query.clone(),
-        scope,
-        heads: query.heads().cloned().collect(),
-        head_rows,
-        traces,
-        is_kept,
-        blocks,
+        slice,
+        table,
         visit,
         results: Mutex::default(),
     });
@@ -120,13 +70,8 @@ pub(super) fn filter_map_traces<T: Send + 'static>(
 struct TraceBatchRunner<T, L> {
     query: Arc<LeafQuery>,
     trace_query: Arc<PreparedTraceQuery>,
-    scope: SpanLoadScope,
-    heads: Vec<HeadBatch>,
-    head_rows: HeadRowsByTrace,
-    traces: Arc<NumberedTraces>,
-    /// For each trace, whether it passed the prefilter.
-    is_kept: Vec<bool>,
-    blocks: Arc<Vec<BlockTraceParts>>,
+    slice: Option<Arc<SourceSlice>>,
+    table: TraceTable,
     visit: L,
     results: Mutex<Vec<T>>,
 }
@@ -167,7 +112,7 @@ impl<T, L: Fn(&CompiledTraceQuery, TraceId, &TraceSpans<'_>) -> Result<Option<T>
             missing_parents = Arc::new(found);
             is_exact &= is_complete;
         }
-        if !is_exact && let Some(id) = self.traces.ids.get(trace as usize) {
+        if !is_exact && let Some(id) = self.table.traces.ids.get(trace as usize) {
             query
                 .context
                 .caveats()
@@ -195,7 +140,8 @@ impl<T, L: Fn(&CompiledTraceQuery, TraceId, &TraceSpans<'_>) -> Result<Option<T>
             MEMORY_PURPOSE,
         )?;
         let mut table = TraceSpanTable::new(self.trace_query.compiled.columns().len());
-        self.load_rows(rows, |source| self.scope.counts(source), &mut table)?;
+        let is_counted = |source: &ScanSource| self.slice.as_ref().is_none_or(|slice| slice.contains(source));
+        self.load_rows(rows, is_counted, &mut table)?;
         // An anchor may also be among `rows`. The first of two equal records is used, so it is still counted.
         self.load_rows(anchors, |_| false, &mut table)?;
         memory.reserve(table.cell_bytes(), MEMORY_PURPOSE)?;
@@ -206,7 +152,7 @@ impl<T, L: Fn(&CompiledTraceQuery, TraceId, &TraceSpans<'_>) -> Result<Option<T>
         let mut found = Vec::new();
         table.for_each_trace(|trace, spans| {
             maybe_yield()?;
-            if let Some(id) = self.traces.ids.get(trace as usize) {
+            if let Some(id) = self.table.traces.ids.get(trace as usize) {
                 found.extend((self.visit)(&self.trace_query.compiled, *id, &spans)?);
             }
             Ok::<_, StorageError>(())
@@ -221,24 +167,11 @@ impl<T, L: Fn(&CompiledTraceQuery, TraceId, &TraceSpans<'_>) -> Result<Option<T>
         let (Some(first), Some(last)) = (traces.first(), traces.last()) else {
             return located;
         };
-        let mut in_heads: BTreeMap<usize, TraceRowRuns> = BTreeMap::new();
-        for trace in traces {
-            for (head, row) in self.head_rows.get(trace).into_iter().flatten() {
-                in_heads.entry(*head).or_default().push((*row..row + 1, *trace));
-            }
-        }
-        for (head, mut runs) in in_heads {
-            runs.sort_unstable_by_key(|(rows, _)| rows.start);
-            if let Some(head) = self.heads.get(head) {
-                located.parts.push((ScanSource::Head(head.clone()), runs));
-            }
-        }
-        for block in self.blocks.iter() {
-            let parts = block.parts_for(*first..last + 1).iter();
-            let kept = parts.filter(|part| self.is_kept.get(part.trace as usize) == Some(&true));
-            let runs: TraceRowRuns = kept.map(|part| (part.rows.clone(), part.trace)).collect();
+        for found in &self.table.sources {
+            let parts = found.within(*first..last + 1);
+            let runs: TraceRowRuns = parts.map(|part| (part.rows.clone(), part.trace)).collect();
             if !runs.is_empty() {
-                located.parts.push((ScanSource::Block(block.block.clone()), runs));
+                located.parts.push((found.source.clone(), runs));
             }
         }
         located

@@ -4,8 +4,9 @@
 //! traces are looked up after the [`TraceHorizon`]. That is free for a query of recent data, because its window reaches
 //! the newest partition. Before the horizon, only the traces that visibly began earlier are looked up.
 
-use super::load::load_times;
-use super::window::{BlockWithTraces, TraceWindow};
+use super::load::load_nodes;
+use super::numbered::NumberedTraces;
+use super::window::{self, FoundBlocks, TraceWindow};
 use crate::leaf::UnreadPartitions;
 use crate::leaf::filter::{FieldBound, RowFilter};
 use crate::leaf::query::LeafQuery;
@@ -20,7 +21,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::StoredBlock;
-use vtstorage_format::rows::RowSource as _;
+use vtstorage_format::rows::{RowSet, RowSource as _};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 /// This many partitions are searched in each direction regardless of the budget. They cover the default retention.
@@ -51,82 +52,81 @@ impl Default for DistantSearch {
     }
 }
 
-pub(in crate::leaf) fn horizon(query: &LeafQuery) -> TraceHorizon {
+pub(super) fn horizon(query: &LeafQuery) -> TraceHorizon {
     TraceHorizon::new(query.plan.range, query.max_trace_duration.unwrap_or(Duration::MAX))
 }
 
 /// False if the tenant has no spans before the horizon.
-pub(in crate::leaf) fn has_earlier_spans(query: &LeafQuery) -> bool {
+pub(super) fn has_earlier_spans(query: &LeafQuery) -> bool {
     let time = horizon(query).time;
     query.distant_search.unread.is_some()
         || stored_starts(query).next().is_some_and(|starts| starts.start < time)
         || query.heads().any(|head| head.min_start < time.0)
 }
 
-/// Returns the blocks from the horizon to the end of `window` that may hold spans of `traces`.
-pub(in crate::leaf) fn blocks_since_horizon(
+pub(super) fn has_spans_after(query: &LeafQuery, time: UnixNanos) -> bool {
+    stored_starts(query).next_back().is_some_and(|starts| starts.end > time)
+}
+
+/// Returns the earliest start that is searched for all traces: the horizon, unless that is beyond the budget.
+pub(super) fn first_searched_start(query: &LeafQuery, window: TraceWindow, trace_count: usize) -> UnixNanos {
+    let window_start = window.starts().start;
+    let partitions = starts_between(query, horizon(query).time, window_start);
+    affordable_starts(query, partitions, trace_count).map_or(window_start, |starts| starts.start)
+}
+
+/// Returns the blocks of the partitions after `time` that may hold spans of the `wanted` traces.
+pub(super) fn blocks_after(
     query: &Arc<LeafQuery>,
-    window: TraceWindow,
-    traces: &[TraceId],
-) -> Result<Vec<BlockWithTraces>, StorageError> {
-    let mut blocks = look_up_between(query, horizon(query).time, window.starts().start, traces)?;
-    blocks.retain(|found| !window.overlaps(&found.block));
-    blocks.extend(window.blocks_with(query, traces)?);
+    time: UnixNanos,
+    traces: &Arc<NumberedTraces>,
+    wanted: &RowSet,
+) -> Result<FoundBlocks, StorageError> {
+    let partitions = stored_starts(query).filter(|starts| starts.end > time);
+    look_up(query, partitions.collect(), traces, wanted)
+}
+
+/// Returns the blocks that end before the horizon and may hold spans of the `wanted` traces.
+pub(super) fn blocks_before_horizon(
+    query: &Arc<LeafQuery>,
+    traces: &Arc<NumberedTraces>,
+    wanted: &RowSet,
+) -> Result<FoundBlocks, StorageError> {
+    report_unread_traces(query, traces, wanted);
+    let horizon = horizon(query).time;
+    let mut blocks = look_up(query, starts_between(query, UnixNanos(0), horizon), traces, wanted)?;
+    blocks.retain(|_, found| found.block.summary.max_start < horizon.0);
     Ok(blocks)
 }
 
-/// Returns the blocks that may hold spans of `traces` from after `window`.
-pub(in crate::leaf) fn blocks_after(
-    query: &Arc<LeafQuery>,
-    window: TraceWindow,
-    traces: &[TraceId],
-) -> Result<Vec<BlockWithTraces>, StorageError> {
-    let end = window.starts().end;
-    let partitions = stored_starts(query).filter(|starts| starts.end > end);
-    let mut blocks = look_up(query, partitions.collect(), traces)?;
-    blocks.retain(|found| found.block.summary.max_start > end.0);
-    Ok(blocks)
-}
-
-/// Returns the blocks that may hold spans of `traces` from before the horizon.
-pub(in crate::leaf) fn blocks_before_horizon(
-    query: &Arc<LeafQuery>,
-    traces: &[TraceId],
-) -> Result<Vec<BlockWithTraces>, StorageError> {
-    report_unread_traces(query, traces);
-    look_up_between(query, UnixNanos(0), horizon(query).time, traces)
-}
-
-/// Looks up traces backward from `end`, which is exclusive, to `start`.
-fn look_up_between(
-    query: &Arc<LeafQuery>,
-    start: UnixNanos,
-    end: UnixNanos,
-    traces: &[TraceId],
-) -> Result<Vec<BlockWithTraces>, StorageError> {
+/// Returns the start times of each partition backward from `end`, which is exclusive, to `start`.
+fn starts_between(query: &LeafQuery, start: UnixNanos, end: UnixNanos) -> Vec<TimeRange> {
     if end <= start {
-        return Ok(Vec::new());
+        return Vec::new();
     }
     let clamp = |starts: TimeRange| TimeRange::new(starts.start.max(start), starts.end.min(UnixNanos(end.0 - 1)));
-    let partitions = stored_starts(query)
-        .rev()
-        .map(clamp)
-        .filter(|starts| !starts.is_empty());
-    look_up(query, partitions.collect(), traces)
+    let partitions = stored_starts(query).rev().map(clamp);
+    partitions.filter(|starts| !starts.is_empty()).collect()
 }
 
-/// Looks up traces in as many of `partitions` as the budget allows. The nearest partition is the first.
 fn look_up(
     query: &Arc<LeafQuery>,
-    mut partitions: Vec<TimeRange>,
-    traces: &[TraceId],
-) -> Result<Vec<BlockWithTraces>, StorageError> {
-    if traces.is_empty() {
-        return Ok(Vec::new());
+    partitions: Vec<TimeRange>,
+    traces: &Arc<NumberedTraces>,
+    wanted: &RowSet,
+) -> Result<FoundBlocks, StorageError> {
+    match affordable_starts(query, partitions, wanted.count() as usize) {
+        Some(starts) => window::look_up(query, starts, traces, wanted.iter().collect()),
+        None => Ok(FoundBlocks::new()),
     }
+}
+
+/// Returns the start times of as many of `partitions` as the budget allows for these traces, and charges them to it. The
+/// nearest partition is the first.
+fn affordable_starts(query: &LeafQuery, mut partitions: Vec<TimeRange>, trace_count: usize) -> Option<TimeRange> {
     // The steps of a plan that get here run one after another.
     let remaining = &query.distant_search.remaining_lookups;
-    let affordable = MIN_PARTITIONS + remaining.load(Ordering::Relaxed) / traces.len();
+    let affordable = MIN_PARTITIONS + remaining.load(Ordering::Relaxed).checked_div(trace_count)?;
     if partitions.len() > affordable {
         partitions.truncate(affordable);
         query
@@ -135,13 +135,10 @@ fn look_up(
             .add(CaveatReason::IncompleteTrace, BUDGET_EXCEEDED);
     }
     remaining.fetch_sub(
-        partitions.len().saturating_sub(MIN_PARTITIONS) * traces.len(),
+        partitions.len().saturating_sub(MIN_PARTITIONS) * trace_count,
         Ordering::Relaxed,
     );
-    match partitions.into_iter().reduce(TimeRange::hull) {
-        Some(starts) => TraceWindow::new(starts).look_up(query, traces),
-        None => Ok(Vec::new()),
-    }
+    partitions.into_iter().reduce(TimeRange::hull)
 }
 
 /// Returns the start times in the tenant's blocks of each partition, oldest first.
@@ -153,14 +150,14 @@ fn stored_starts(query: &LeafQuery) -> impl DoubleEndedIterator<Item = TimeRange
 }
 
 /// Adds a caveat if conditions miss the cold part of a trace. A plain list shows by itself that a root is missing.
-fn report_unread_traces(query: &LeafQuery, traces: &[TraceId]) {
+fn report_unread_traces(query: &LeafQuery, traces: &NumberedTraces, wanted: &RowSet) {
     let plan = &query.plan;
     let has_no_stages = matches!(&plan.shape, QueryShape::Summaries(search) if search.stages.is_empty());
-    if traces.is_empty() || (has_no_stages && !plan.filter.needs_trace()) {
+    if wanted.is_empty() || (has_no_stages && !plan.filter.needs_trace()) {
         return;
     }
     if let Some(unread) = &query.distant_search.unread
-        && unread.has_any_trace(&traces.iter().map(TraceId::hash).collect::<Vec<_>>())
+        && unread.has_any_trace(&Vec::from_iter(wanted.iter().map(|trace| traces.hashes.hash(trace))))
     {
         query.context.caveats().add(CaveatReason::IncompleteTrace, UNREAD_TRACE);
     }
@@ -177,7 +174,7 @@ pub(super) fn report_unread_spans(query: &LeafQuery) {
 }
 
 /// Returns the traces with a span that [bridges](TraceHorizon::is_bridged_by) the horizon, possibly with duplicates.
-pub(in crate::leaf) fn bridging_traces(query: &LeafQuery) -> Result<Vec<TraceId>, StorageError> {
+pub(super) fn bridging_traces(query: &LeafQuery) -> Result<Vec<TraceId>, StorageError> {
     let horizon = horizon(query);
     let mut traces = Vec::new();
     for head in query.heads().filter(|head| head.min_start < horizon.time.0) {
@@ -225,9 +222,9 @@ fn long_spans(query: &LeafQuery, block: &StoredBlock, min_duration: u64) -> Resu
             return Ok(Arc::default());
         };
         let (ids, runs): (Vec<_>, Vec<_>) = rows.trace_runs(query.tenant(), &long)?.into_iter().unzip();
-        let nodes = load_times(rows, &runs.into_iter().zip(0..).collect())?;
-        let spans = nodes
-            .iter()
+        let runs = runs.into_iter().zip(0..).collect();
+        let spans = load_nodes(rows, &runs, &[SpanField::Start, SpanField::Duration])?
+            .map(|(_, node)| node)
             .filter(|node| node.duration >= min_duration)
             .filter_map(|node| {
                 Some(LongSpan {

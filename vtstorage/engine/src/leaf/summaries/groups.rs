@@ -1,15 +1,14 @@
-//! Groups the spans that remain after whole-trace conditions, slice by slice. Every candidate trace is evaluated,
-//! unless the query needs only the roots of traces, in which case it runs column by column.
+//! Groups the spans that remain after whole-trace conditions, slice by slice. If possible, that is done column by column,
+//! and only the remaining traces are evaluated one at a time.
 
 use super::PreparedTraceQuery;
-use super::batches::{self, SpanLoadScope};
+use super::batches;
 use super::prefilter::TracePrefilter;
-use super::required::RequiredSpan;
 use super::slices::SourceSlice;
+use super::table::{TraceTable, TraceTableSpec};
 use crate::leaf::aggregate::merged::MergedGroups;
-use crate::leaf::aggregate::rooted::{self, RootedAggregation};
+use crate::leaf::aggregate::whole_traces::TraceAggregation;
 use crate::leaf::query::LeafQuery;
-use common_model::ids::TraceId;
 use common_model::span::sampling::SamplingRules;
 use common_plan::contract::QueryError;
 use common_plan::query::traces::{CompiledSpanGroupsQuery, SpanGroupsQuery};
@@ -26,8 +25,7 @@ pub(in crate::leaf) struct PreparedSpanGroups {
     query: SpanGroupsQuery,
     grouping: Arc<CompiledSpanGroupsQuery>,
     trace_query: Arc<PreparedTraceQuery>,
-    required_root: Option<RequiredSpan>,
-    rooted: Option<Arc<RootedAggregation>>,
+    columnar: Option<Arc<TraceAggregation>>,
 }
 
 impl PreparedSpanGroups {
@@ -44,8 +42,7 @@ impl PreparedSpanGroups {
                 TracePrefilter::new(&plan.filter, &query.stages)?,
             )?,
             grouping: grouping.into(),
-            required_root: RequiredSpan::new(&plan.filter, &query.stages)?,
-            rooted: RootedAggregation::new(&plan.filter, query)?.map(Arc::new),
+            columnar: TraceAggregation::new(&plan.filter, query)?.map(Arc::new),
             query: query.clone(),
         })
     }
@@ -61,47 +58,39 @@ impl PreparedSpanGroups {
         slices: &[Arc<SourceSlice>],
     ) -> Result<(AggregateGroups, usize), StorageError> {
         let mut total = MergedGroups::new(self.query.empty_groups());
-        let trace_count: usize = slices.iter().map(|slice| slice.trace_count).sum();
-        let max_roots = SourceSlice::max_traces(query).min(trace_count / 2);
-        let required = match &self.required_root {
-            Some(span) => span.find_traces(query, trace_count, max_roots)?,
-            None => None,
-        };
         for slice in slices {
-            let allowed_traces = required.as_ref().map(|required| required.traces.clone());
-            let candidates = slice.candidates(query, allowed_traces, TraceOrder::Newest, None)?;
-            self.add_slice(query, slice, &candidates.traces, &mut total)?;
+            let mut table = slice.candidates(query, TraceOrder::Newest, None, self.table_spec())?;
+            if let Some(columnar) = &self.columnar {
+                let (groups, reserved);
+                (table, (groups, reserved)) = columnar.group_spans(query, &table, slice)?;
+                query.context.release(reserved);
+                total.add(groups, &query.context)?;
+            }
+            self.evaluate(query, slice, table, &mut total)?;
         }
         Ok(total.into_groups())
     }
 
-    /// Adds the spans that `traces` have in one slice.
-    fn add_slice(
-        &self,
-        query: &Arc<LeafQuery>,
-        slice: &Arc<SourceSlice>,
-        traces: &[TraceId],
-        total: &mut MergedGroups,
-    ) -> Result<(), StorageError> {
-        if traces.is_empty() {
-            return Ok(());
+    fn table_spec(&self) -> TraceTableSpec {
+        match &self.columnar {
+            Some(columnar) => TraceTableSpec {
+                columns: columnar.columns(),
+                needs_later_spans: !columnar.needs_only_roots(),
+            },
+            // The keys and functions may use any span.
+            None => TraceTableSpec {
+                needs_later_spans: true,
+                ..self.trace_query.table_spec()
+            },
         }
-        let Some(rooted) = &self.rooted else {
-            return self.evaluate(query, slice, traces, total);
-        };
-        let (ambiguous, (groups, reserved)) =
-            rooted::group_spans(query, rooted, traces, slice.sources(query), slice.window(query))?;
-        query.context.release(reserved);
-        total.add(groups, &query.context)?;
-        self.evaluate(query, slice, &ambiguous, total)
     }
 
-    /// Evaluates `traces`, and adds their remaining spans that belong to the slice.
+    /// Evaluates the traces of `table`, and adds their remaining spans that belong to the slice.
     fn evaluate(
         &self,
         query: &Arc<LeafQuery>,
         slice: &Arc<SourceSlice>,
-        traces: &[TraceId],
+        table: TraceTable,
         total: &mut MergedGroups,
     ) -> Result<(), StorageError> {
         // Each thread takes a set of groups and its reserved byte count from this pool, and puts them back afterward.
@@ -112,19 +101,24 @@ impl PreparedSpanGroups {
         let empty = self.query.empty_groups();
         let memory = query.context.scoped();
         let context = memory.clone();
-        let scope = SpanLoadScope::Slice(slice.clone());
-        batches::filter_map_traces(query, &self.trace_query, traces, scope, move |_, _, spans| {
-            let reused = idle.lock().pop();
-            let (mut groups, reserved) = reused.unwrap_or_else(|| (empty.clone(), 0));
-            grouping.add(spans, range, &mut groups, &context);
-            // The heap memory of the states is slow to measure, so it is counted only when the groups are merged.
-            let additional = groups.shallow_bytes().saturating_sub(reserved);
-            if additional > 0 {
-                context.reserve(additional, MEMORY_PURPOSE)?;
-            }
-            idle.lock().push((groups, reserved + additional));
-            Ok(None::<()>)
-        })?;
+        batches::filter_map_traces(
+            query,
+            &self.trace_query,
+            table,
+            Some(slice.clone()),
+            move |_, _, spans| {
+                let reused = idle.lock().pop();
+                let (mut groups, reserved) = reused.unwrap_or_else(|| (empty.clone(), 0));
+                grouping.add(spans, range, &mut groups, &context);
+                // The heap memory of the states is slow to measure, so it is counted only when the groups are merged.
+                let additional = groups.shallow_bytes().saturating_sub(reserved);
+                if additional > 0 {
+                    context.reserve(additional, MEMORY_PURPOSE)?;
+                }
+                idle.lock().push((groups, reserved + additional));
+                Ok(None::<()>)
+            },
+        )?;
         let results = std::mem::take(&mut *results.lock());
         for (groups, reserved) in results {
             memory.release(reserved);

@@ -46,12 +46,6 @@ pub(super) fn load_spans(
     Ok(())
 }
 
-/// Returns the rows of `runs` that are not superseded, with only their trace, start and duration set.
-pub(super) fn load_times(source: &mut dyn RowSource, runs: &TraceRowRuns) -> Result<Vec<SpanNode>, StorageError> {
-    let (_, builder) = load_fields(source, runs, &[SpanField::Start, SpanField::Duration])?;
-    Ok(builder.nodes)
-}
-
 /// Returns the rows of `runs` that are not superseded, each with a node that has `fields` set.
 pub(super) fn load_nodes(
     source: &mut dyn RowSource,

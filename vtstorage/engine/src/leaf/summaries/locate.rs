@@ -1,105 +1,162 @@
-//! Locates the parts of many traces in blocks. Each block is read once for all of them.
+//! Locates the parts of many traces in heads and blocks. Each source is read once for all of them.
 
-use super::window::{BlockWithTraces, TraceWindow};
+use super::numbered::{FoundTraces, NumberedTraces};
+use super::rows::read_unrestricted;
+use super::window::{BlockWithTraces, FoundBlocks, TraceWindow};
 use crate::leaf::fanout;
 use crate::leaf::query::LeafQuery;
+use crate::leaf::rows::ScanSource;
 use common_model::ids::TraceId;
-use common_model::invariant::DebugUnwrap;
-use hashbrown::HashMap;
+use common_plan::schedule::maybe_yield;
 use std::ops::Range;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::{BlockRows, StoredBlock};
-use vtstorage_format::rows::RowSource as _;
+use vtstorage_format::block::BlockRows;
+use vtstorage_format::rows::{RowSet, RowSource};
 
-/// Distinct traces, numbered in the order of their hashes, which is the order of rows in a block.
-pub(super) struct NumberedTraces {
-    pub(super) ids: Vec<TraceId>,
-    numbers: HashMap<TraceId, u32>,
-}
-
-impl NumberedTraces {
-    /// `traces` may contain duplicates.
-    pub(super) fn new(traces: &[TraceId]) -> Self {
-        let mut hashed: Vec<(u64, TraceId)> = traces.iter().map(|id| (id.hash(), *id)).collect();
-        hashed.sort_unstable();
-        hashed.dedup();
-        let ids: Vec<TraceId> = hashed.into_iter().map(|(_, id)| id).collect();
-        let mut numbers = HashMap::with_capacity(ids.len());
-        numbers.extend(ids.iter().copied().zip(0..));
-        Self { ids, numbers }
-    }
-
-    pub(super) fn number(&self, id: &TraceId) -> Option<u32> {
-        self.numbers.get(id).copied()
-    }
-}
-
-/// The rows of one trace in one block.
+/// Consecutive rows of one trace in one source.
 #[derive(Clone, Debug)]
-pub(super) struct TracePart {
+pub(in crate::leaf) struct TracePart {
     /// The trace's number in its [`NumberedTraces`].
-    pub(super) trace: u32,
-    pub(super) rows: Range<u32>,
+    pub(in crate::leaf) trace: u32,
+    pub(in crate::leaf) rows: Range<u32>,
 }
 
-/// The parts of a set of traces in one block.
-pub(super) struct BlockTraceParts {
-    pub(super) block: Arc<StoredBlock>,
-    /// Ordered by trace, and therefore by row.
-    pub(super) parts: Vec<TracePart>,
+/// The parts of a set of traces in one source.
+pub(in crate::leaf) struct SourceParts {
+    pub(in crate::leaf) source: ScanSource,
+    /// Ordered by row, and in a block therefore by trace. They include superseded rows.
+    pub(in crate::leaf) parts: Vec<TracePart>,
 }
 
-impl BlockTraceParts {
-    /// Finds the parts of `traces` within the query's extent in those of `blocks` that have any. Returns each block with
-    /// the result of `examine`, which runs while it is open.
-    pub(super) fn find<T: Send + 'static>(
-        query: &Arc<LeafQuery>,
-        blocks: Vec<BlockWithTraces>,
-        traces: &Arc<NumberedTraces>,
-        examine: impl Fn(&LeafQuery, &mut BlockRows<'_>, &[TracePart]) -> Result<T, StorageError> + Send + Sync + 'static,
-    ) -> Result<Vec<(Self, T)>, StorageError> {
-        let shared = query.clone();
-        let traces = traces.clone();
-        let found = fanout::map_in_parallel(query, blocks, move |candidate| {
-            shared.read_unrestricted_block(&candidate.block, |rows| {
-                let parts = find_parts_in_block(&shared, rows, &candidate, &traces)?;
-                if parts.is_empty() {
-                    return Ok(None);
+/// Sources that each have at least one part. Threads share them.
+pub(super) type LocatedParts = Vec<Arc<SourceParts>>;
+
+impl SourceParts {
+    pub(super) fn unless_empty(source: ScanSource, parts: Vec<TracePart>) -> Option<Arc<Self>> {
+        (!parts.is_empty()).then(|| Arc::new(Self { source, parts }))
+    }
+
+    /// Finds the parts of `traces` within the query's extent in the heads.
+    pub(super) fn in_heads(query: &LeafQuery, traces: &NumberedTraces) -> Result<LocatedParts, StorageError> {
+        let mut found = Vec::new();
+        for head in query.heads() {
+            maybe_yield()?;
+            let mut parts = Vec::new();
+            for (row, span) in (0..).zip(&head.batch.rows) {
+                if let Some(trace) = traces.number(&span.trace_id, span.hash)
+                    && query.is_in_extent(head.batch.epoch, span.hash)
+                {
+                    append_row(&mut parts, trace, row);
                 }
-                let examined = examine(&shared, rows, &parts)?;
-                let block = candidate.block.clone();
-                Ok(Some((Self { block, parts }, examined)))
-            })
+            }
+            found.extend(Self::unless_empty(ScanSource::Head(head.clone()), parts));
+        }
+        Ok(found)
+    }
+
+    /// Finds the parts of `traces` within the query's extent in `blocks`.
+    pub(super) fn in_blocks(
+        query: &Arc<LeafQuery>,
+        blocks: FoundBlocks,
+        traces: &Arc<NumberedTraces>,
+    ) -> Result<LocatedParts, StorageError> {
+        let shared = (query.clone(), traces.clone());
+        let found = fanout::map_in_parallel(query, blocks.into_values().collect(), move |found: BlockWithTraces| {
+            let (query, traces) = &shared;
+            let find = |rows: &mut BlockRows<'_>| find_parts_in_block(query, rows, &found, traces);
+            let parts = query.read_unrestricted_block(&found.block, find)?;
+            Ok(Self::unless_empty(ScanSource::Block(found.block), parts))
         })?;
         Ok(found.into_iter().flatten().collect())
     }
 
+    /// Returns the parts of `traces`.
+    pub(super) fn of_traces(&self, traces: &RowSet) -> Option<Arc<Self>> {
+        let parts = self.parts.iter().filter(|part| traces.contains(part.trace));
+        Self::unless_empty(self.source.clone(), parts.cloned().collect())
+    }
+
     /// Returns the parts of the traces with these numbers.
-    pub(super) fn parts_for(&self, traces: Range<u32>) -> &[TracePart] {
-        let first = self.parts.partition_point(|part| part.trace < traces.start);
-        let end = self.parts.partition_point(|part| part.trace < traces.end);
-        self.parts.get(first..end).debug_unwrap_or_default()
+    pub(super) fn within(&self, traces: Range<u32>) -> impl Iterator<Item = &TracePart> {
+        let mut parts = self.parts.as_slice();
+        if let ScanSource::Block(_) = self.source {
+            parts = parts.split_at(parts.partition_point(|part| part.trace < traces.end)).0;
+            parts = parts
+                .split_at(parts.partition_point(|part| part.trace < traces.start))
+                .1;
+        }
+        parts.iter().filter(move |part| traces.contains(&part.trace))
+    }
+
+    /// Opens the source. Returns the default value if it is unreadable, and the query tolerates that.
+    pub(in crate::leaf) fn read<T: Default>(
+        &self,
+        query: &LeafQuery,
+        read: impl FnOnce(&mut dyn RowSource) -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
+        read_unrestricted(query, &self.source, read)
+    }
+}
+
+/// Calls `work` for each source in parallel, and returns the results in the same order.
+pub(super) fn map_sources<T: Send + 'static>(
+    query: &Arc<LeafQuery>,
+    sources: &[Arc<SourceParts>],
+    work: impl Fn(&LeafQuery, &SourceParts) -> Result<T, StorageError> + Send + Sync + 'static,
+) -> Result<Vec<T>, StorageError> {
+    let shared = query.clone();
+    fanout::map_in_parallel(query, sources.to_vec(), move |source| work(&shared, &source))
+}
+
+/// Returns the rows of `parts` that are not superseded.
+pub(super) fn visible_rows(source: &dyn RowSource, parts: &[TracePart]) -> RowSet {
+    let mut rows = RowSet::empty(source.row_count());
+    parts.iter().for_each(|part| rows.insert_range(part.rows.clone()));
+    source.retain_visible(&mut rows);
+    rows
+}
+
+/// Returns the traces of the parts that have any of `rows`.
+pub(super) fn traces_with(parts: &[TracePart], rows: &RowSet) -> Vec<u32> {
+    let found = parts.iter().filter(|part| rows.contains_any(&part.rows));
+    found.map(|part| part.trace).collect()
+}
+
+/// Returns a set of trace numbers, with room for `count` traces.
+pub(super) fn trace_set(count: u32, traces: impl IntoIterator<Item = u32>) -> RowSet {
+    let mut set = RowSet::empty(count);
+    traces.into_iter().for_each(|trace| set.insert(trace));
+    set
+}
+
+/// Adds a row that follows all those of `parts`.
+pub(super) fn append_row(parts: &mut Vec<TracePart>, trace: u32, row: u32) {
+    match parts.last_mut() {
+        Some(last) if last.trace == trace && last.rows.end == row => last.rows.end += 1,
+        _ => parts.push(TracePart {
+            trace,
+            rows: row..row + 1,
+        }),
     }
 }
 
 /// Returns those of `traces` that the query's extent has in a head or block that overlaps the time range.
 pub(in crate::leaf) fn stored_traces(query: &Arc<LeafQuery>, traces: &[TraceId]) -> Result<Vec<TraceId>, StorageError> {
-    let traces = Arc::new(NumberedTraces::new(traces));
-    let mut found: Vec<u32> = Vec::new();
-    let blocks = TraceWindow::new(query.plan.range).blocks_with(query, &traces.ids)?;
-    for (block, ()) in BlockTraceParts::find(query, blocks, &traces, |_, _, _| Ok(()))? {
-        found.extend(block.parts.iter().map(|part| part.trace));
+    let traces = Arc::new(NumberedTraces::new(FoundTraces::anywhere(traces)));
+    let range = query.plan.range;
+    let blocks = TraceWindow::new(range).search(query, range, &traces)?;
+    let mut found = RowSet::empty(traces.len());
+    for block in SourceParts::in_blocks(query, blocks, &traces)? {
+        block.parts.iter().for_each(|part| found.insert(part.trace));
     }
     for head in query.candidate_heads() {
-        for row in &head.batch.rows {
-            let number = traces.number(&row.trace_id);
-            found.extend(number.filter(|_| query.is_in_extent(head.batch.epoch, row.hash)));
-        }
+        let rows = head.batch.rows.iter();
+        let rows = rows.filter(|row| query.is_in_extent(head.batch.epoch, row.hash));
+        let numbers = rows.filter_map(|row| traces.number(&row.trace_id, row.hash));
+        numbers.for_each(|trace| found.insert(trace));
     }
-    found.sort_unstable();
-    found.dedup();
-    let ids = found.into_iter().filter_map(|number| traces.ids.get(number as usize));
+    let ids = found.iter().filter_map(|number| traces.ids.get(number as usize));
     Ok(ids.copied().collect())
 }
 
@@ -109,11 +166,11 @@ fn find_parts_in_block(
     candidate: &BlockWithTraces,
     traces: &NumberedTraces,
 ) -> Result<Vec<TracePart>, StorageError> {
-    let is_in_extent = |id: &TraceId| query.is_in_extent(candidate.block.epoch(), id.hash());
+    let is_in_extent = |trace: &u32| query.is_in_extent(candidate.block.epoch(), traces.hashes.hash(*trace));
     let mut parts = Vec::new();
     let Some(indexed) = &candidate.traces else {
         for (id, rows) in rows.traces(query.tenant())? {
-            if let Some(trace) = traces.number(&id).filter(|_| is_in_extent(&id)) {
+            if let Some(trace) = traces.number(&id, id.hash()).filter(is_in_extent) {
                 parts.push(TracePart { trace, rows });
             }
         }
@@ -122,8 +179,8 @@ fn find_parts_in_block(
     let mut indexed = indexed.clone();
     indexed.sort_unstable();
     indexed.dedup();
-    for trace in indexed {
-        let Some(id) = traces.ids.get(trace as usize).filter(|id| is_in_extent(id)) else {
+    for trace in indexed.into_iter().filter(is_in_extent) {
+        let Some(id) = traces.ids.get(trace as usize) else {
             continue;
         };
         let found = rows.trace_rows(query.tenant(), *id)?;

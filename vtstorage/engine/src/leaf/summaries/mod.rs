@@ -6,41 +6,49 @@
 //! thousand candidates are not enough, the rest of the time range is processed in `slices`, so that memory usage does
 //! not grow with the range.
 //!
-//! `window` and `distant` find the blocks with the other spans of a candidate, and `locate` and `whole` their rows.
-//! `prefilter`, `parent_join` and `structural` rule out most traces block by block. `batches` splits the remaining
-//! traces into batches that fit into memory, and `load` reads the columns that the conditions need. If few traces have
-//! the requested root, `required` finds them directly. `pieces` splits a trace that does not fit into memory.
+//! `table` collects what is known about the candidates without loading them. `window` and `distant` find the blocks with
+//! their other spans, `locate` and `whole` their rows, and `columns` their roots and durations. `selector` evaluates most
+//! traces column by column, and `prefilter` rules out more. `batches` splits the remaining traces into batches that fit
+//! into memory, and `load` reads the columns that the conditions need. `pieces` splits a trace that does not fit.
 
 mod batches;
-pub(super) mod distant;
+mod columns;
+mod condition;
+mod distant;
+mod forest;
 mod groups;
 mod load;
 mod locate;
+mod numbered;
 mod parent_join;
 mod pieces;
 mod prefilter;
-mod required;
 mod rows;
+mod selector;
 mod slices;
-mod structural;
+mod table;
 #[cfg(test)]
 mod tests;
 mod whole;
 mod window;
 
+pub(super) use columns::NeededColumns;
+pub(super) use condition::{SourceTraces, SpanCondition};
 pub(super) use distant::DistantSearch;
 pub(super) use groups::PreparedSpanGroups;
 pub(super) use locate::stored_traces;
 pub(super) use rows::{RowLocation, TraceRows, read_unrestricted};
+pub(super) use selector::ColumnarSelector;
+pub(super) use slices::SourceSlice;
+pub(super) use table::TraceTable;
 pub(super) use window::TraceWindow;
 
-use self::batches::SpanLoadScope;
+use self::numbered::FoundTraces;
 use self::prefilter::TracePrefilter;
-use self::required::{RequiredSpan, RequiredTraces, estimate_trace_count};
-use self::slices::SourceSlice;
+use self::table::TraceTableSpec;
 use super::filter::RowFilter;
 use super::query::LeafQuery;
-use super::search::{self, SearchCandidates, TraceSearchSpec};
+use super::search;
 use super::stream::LeafResultSender;
 use super::top::TopTraces;
 use common_model::ids::TraceId;
@@ -69,42 +77,21 @@ const MAX_RANKED_CANDIDATES: usize = 1 << 12;
 /// The first slice is small, because a search for the newest traces may end after it.
 const FIRST_SLICE_TRACES: usize = 1 << 14;
 
-/// Finding this many traces by their roots costs about as much as evaluating one candidate.
-const ROOTS_PER_CANDIDATE: usize = 64;
-
-/// Maximum number of traces found by their roots before any candidate is evaluated. If there are more, the first few
-/// blocks usually show it.
-const MAX_INITIAL_ROOTS: usize = 1 << 12;
-
 /// A summaries query compiled for execution.
 pub(super) struct PreparedSummaries {
     query: SummariesQuery,
     match_query: Arc<PreparedTraceQuery>,
     summary_query: Arc<PreparedTraceQuery>,
-    required_root: Option<RequiredSpan>,
     /// True if every candidate matches, so that none has to be evaluated.
     all_candidates_match: bool,
 }
 
 /// The state of the incremental search for candidates.
 struct CandidateSearch {
-    params: TraceSearchSpec,
+    /// Number of candidates to search for next.
+    limit: usize,
     /// Number of leading candidates that were already evaluated.
     evaluated_count: usize,
-}
-
-impl CandidateSearch {
-    fn new(limit: usize, order: TraceOrder, allowed_traces: Option<SearchCandidates>) -> Self {
-        let params = TraceSearchSpec {
-            limit,
-            order,
-            candidates: allowed_traces,
-        };
-        Self {
-            params,
-            evaluated_count: 0,
-        }
-    }
 }
 
 /// True if a candidate with this rank cannot enter `top`. Evaluation never raises a trace's rank, because it can only
@@ -118,7 +105,7 @@ struct PreparedTraceQuery {
     compiled: CompiledTraceQuery,
     filters: Vec<RowFilter>,
     /// Rules out traces that cannot match.
-    prefilter: Option<Arc<TracePrefilter>>,
+    prefilter: Option<TracePrefilter>,
 }
 
 impl PreparedTraceQuery {
@@ -128,13 +115,16 @@ impl PreparedTraceQuery {
             .iter()
             .map(RowFilter::compile)
             .collect::<Result<_, _>>()?;
-        let prefilter = prefilter.map(Arc::new);
         Ok(Self {
             compiled,
             filters,
             prefilter,
         }
         .into())
+    }
+
+    fn table_spec(&self) -> TraceTableSpec {
+        (self.prefilter.as_ref()).map_or(TraceTableSpec::ALL_SPANS, TracePrefilter::table_spec)
     }
 }
 
@@ -148,7 +138,6 @@ impl PreparedSummaries {
                 TracePrefilter::new(filter, &query.stages)?,
             )?,
             summary_query: PreparedTraceQuery::new(CompiledTraceQuery::with_summaries(filter, query)?, None)?,
-            required_root: RequiredSpan::new(filter, &query.stages)?,
             all_candidates_match: query.stages.is_empty() && !filter.needs_trace(),
             query: query.clone(),
         })
@@ -183,8 +172,8 @@ impl PreparedSummaries {
         // With each summary, whether it has all the sets and spans that the query asks for.
         let summaries: Arc<Mutex<HashMap<TraceId, (PartialSummary, bool)>>> = Arc::default();
         let shared = summaries.clone();
-        let scope = SpanLoadScope::Window(window);
-        batches::filter_map_traces(query, &self.summary_query, traces, scope, move |compiled, id, spans| {
+        let table = TraceTable::build(query, FoundTraces::anywhere(traces), window, TraceTableSpec::ALL_SPANS)?;
+        batches::filter_map_traces(query, &self.summary_query, table, None, move |compiled, id, spans| {
             if let Some(piece) = compiled.summarize_piece(id, spans, range) {
                 let mut summaries = shared.lock();
                 match summaries.get_mut(&id) {
@@ -212,29 +201,13 @@ impl PreparedSummaries {
             return Ok(ids(search::search(query, limit, order)?));
         }
         let mut top = TopTraces::new(limit);
-        let mut candidates = CandidateSearch::new(limit.saturating_mul(2).max(INITIAL_CANDIDATES), order, None);
-        let mut required: Option<RequiredTraces> = None;
-        let window = TraceWindow::around(query, query.plan.range);
-        let max_traces = SourceSlice::max_traces(query);
+        let mut candidates = CandidateSearch {
+            limit: limit.saturating_mul(2).max(INITIAL_CANDIDATES),
+            evaluated_count: 0,
+        };
         loop {
-            // The more candidates were evaluated without filling the result, the more roots are worth searching for.
-            if let (Some(span), None) = (&self.required_root, &required) {
-                let max_roots = candidates.evaluated_count.saturating_mul(ROOTS_PER_CANDIDATE);
-                let max_roots = max_roots.max(MAX_INITIAL_ROOTS).min(max_traces);
-                required = span.find_traces(query, estimate_trace_count(query), max_roots)?;
-                let traces = required.as_ref().map(|required| required.traces.clone());
-                match traces {
-                    Some(ids_with_root) if ids_with_root.len() <= limit.saturating_mul(2) => {
-                        let ids_with_root: Vec<TraceId> = ids_with_root.iter().copied().collect();
-                        top.add(self.evaluate(query, &ids_with_root, window)?);
-                        break;
-                    }
-                    Some(_) => candidates = CandidateSearch::new(limit.saturating_mul(2), order, traces),
-                    None => {}
-                }
-            }
-            if candidates.params.limit > MAX_RANKED_CANDIDATES.min(max_traces) {
-                self.evaluate_slices(query, candidates.params.candidates.as_ref(), &mut top)?;
+            if candidates.limit > MAX_RANKED_CANDIDATES.min(SourceSlice::max_traces(query)) {
+                self.evaluate_slices(query, &mut top)?;
                 break;
             }
             if self.evaluate_more(query, &mut candidates, &mut top)? {
@@ -252,15 +225,15 @@ impl PreparedSummaries {
         top: &mut TopTraces,
     ) -> Result<bool, StorageError> {
         // The search returns the candidates of earlier rounds again, at the start.
-        let found = search::search_with(query, &candidates.params)?;
+        let found = search::search(query, candidates.limit, self.query.order)?;
         let memory = query.context.scoped();
         memory.reserve(found.len() * search::BYTES_PER_TRACE, "looking for traces")?;
         let is_done = self.evaluate_ranked(query, found.get(candidates.evaluated_count..).unwrap_or_default(), top)?;
-        let is_exhausted = found.len() < candidates.params.limit;
+        let is_exhausted = found.len() < candidates.limit;
         // Candidates that have not been found yet rank no higher than the last one.
         let rest_ranks_too_low = found.last().is_some_and(|(rank, _)| is_below_threshold(*rank, top));
         candidates.evaluated_count = found.len();
-        candidates.params.limit = candidates.params.limit.saturating_mul(CANDIDATE_GROWTH_FACTOR);
+        candidates.limit = candidates.limit.saturating_mul(CANDIDATE_GROWTH_FACTOR);
         Ok(is_done || is_exhausted || rest_ranks_too_low)
     }
 
@@ -279,19 +252,20 @@ impl PreparedSummaries {
             }
             let (round, rest) = remaining.split_at(round_size.min(remaining.len()));
             let traces: Vec<TraceId> = round.iter().map(|(_, id)| *id).collect();
-            top.add(self.evaluate(query, &traces, window)?);
+            let table = TraceTable::build(
+                query,
+                FoundTraces::anywhere(&traces),
+                window,
+                self.match_query.table_spec(),
+            )?;
+            top.add(self.evaluate(query, table)?);
             (remaining, round_size) = (rest, 4 * round_size);
         }
         Ok(false)
     }
 
     /// Evaluates all candidates that can still enter `top`, slice by slice. Evaluating a trace twice is harmless.
-    fn evaluate_slices(
-        &self,
-        query: &Arc<LeafQuery>,
-        allowed_traces: Option<&SearchCandidates>,
-        top: &mut TopTraces,
-    ) -> Result<(), StorageError> {
+    fn evaluate_slices(&self, query: &Arc<LeafQuery>, top: &mut TopTraces) -> Result<(), StorageError> {
         let order = self.query.order;
         let memory = query.context.scoped();
         let mut reserved_traces = 0;
@@ -299,8 +273,8 @@ impl PreparedSummaries {
             if order == TraceOrder::Newest && is_below_threshold(slice.range.end.0, top) {
                 break;
             }
-            let candidates = slice.candidates(query, allowed_traces.cloned(), order, top.threshold())?;
-            top.add(self.evaluate(query, &candidates.traces, slice.window(query))?);
+            let candidates = slice.candidates(query, order, top.threshold(), self.match_query.table_spec())?;
+            top.add(self.evaluate(query, candidates)?);
             let added_traces = top.len().saturating_sub(reserved_traces);
             memory.reserve(added_traces * search::BYTES_PER_TRACE, "looking for traces")?;
             reserved_traces += added_traces;
@@ -309,16 +283,14 @@ impl PreparedSummaries {
     }
 
     /// Evaluates candidates, and returns the matching ones with their ranks.
-    fn evaluate(
-        &self,
-        query: &Arc<LeafQuery>,
-        traces: &[TraceId],
-        window: TraceWindow,
-    ) -> Result<Vec<(TraceId, u64)>, StorageError> {
+    fn evaluate(&self, query: &Arc<LeafQuery>, candidates: TraceTable) -> Result<Vec<(TraceId, u64)>, StorageError> {
         let range = query.search_range();
-        let scope = SpanLoadScope::Window(window);
-        batches::filter_map_traces(query, &self.match_query, traces, scope, move |compiled, id, spans| {
-            Ok(compiled.evaluate(spans, range).map(|rank| (id, rank)))
-        })
+        batches::filter_map_traces(
+            query,
+            &self.match_query,
+            candidates,
+            None,
+            move |compiled, id, spans| Ok(compiled.evaluate(spans, range).map(|rank| (id, rank))),
+        )
     }
 }

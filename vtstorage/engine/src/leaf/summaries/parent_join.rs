@@ -1,8 +1,8 @@
 //! Rules out the traces in which no span of one kind has a parent of another kind. It joins parent ids with span ids, so
 //! it also works for traces that are split over several blocks, and for spans that have the same id.
 
-use super::locate::{BlockTraceParts, TracePart};
-use crate::leaf::fanout::map_in_parallel;
+use super::locate::{TracePart, visible_rows};
+use super::table::TraceTable;
 use crate::leaf::filter::RowFilter;
 use crate::leaf::query::LeafQuery;
 use common_model::span::SpanKind;
@@ -58,7 +58,7 @@ struct JoinState {
     joined_traces: SharedBits,
 }
 
-/// One of the two passes over the parts of the traces in a block.
+/// One of the two passes over the parts of the traces in a source.
 type JoinPass = fn(&ParentJoin, &JoinState, &LeafQuery, &mut dyn RowSource, &[TracePart]) -> Result<(), StorageError>;
 
 impl ParentJoin {
@@ -95,32 +95,30 @@ impl ParentJoin {
         }))
     }
 
-    /// Returns for each trace whether its spans in these blocks may include such a pair.
+    /// Returns the traces of the table that may have such a pair of spans.
     pub(super) fn survivors(
         self: &Arc<Self>,
         query: &Arc<LeafQuery>,
-        blocks: &Arc<Vec<BlockTraceParts>>,
-        trace_count: usize,
-    ) -> Result<Vec<bool>, StorageError> {
+        table: &TraceTable,
+    ) -> Result<RowSet, StorageError> {
+        let trace_count = table.traces.ids.len();
+        let filter_bits = table.remaining.count() as usize * BITS_PER_TRACE;
         let memory = query.context.scoped();
-        memory.reserve(trace_count * BITS_PER_TRACE / 8, "joining spans with their parents")?;
+        memory.reserve(filter_bits / 8, "joining spans with their parents")?;
         let state = Arc::new(JoinState {
-            parent_hashes: SharedBits::new(trace_count * BITS_PER_TRACE),
+            parent_hashes: SharedBits::new(filter_bits),
             traces_with_parents: SharedBits::new(trace_count),
             joined_traces: SharedBits::new(trace_count),
         });
         let passes: [JoinPass; 2] = [Self::add_parents, Self::find_children];
         for pass in passes {
-            let shared = (self.clone(), state.clone(), query.clone(), blocks.clone());
-            map_in_parallel(query, (0..blocks.len()).collect(), move |index: usize| {
-                let (join, state, query, blocks) = &shared;
-                let BlockTraceParts { block, parts } = &blocks[index];
-                query.read_unrestricted_block(block, |rows| pass(join, state, query, rows, parts))
+            let (join, state) = (self.clone(), state.clone());
+            table.map_sources(query, move |query, found, _| {
+                found.read(query, |source| pass(&join, &state, query, source, &found.parts))
             })?;
         }
-        Ok((0..trace_count as u64)
-            .map(|trace| state.joined_traces.contains(trace))
-            .collect())
+        let remaining = table.remaining.iter();
+        Ok(table.set_of(remaining.filter(|trace| state.joined_traces.contains((*trace).into()))))
     }
 
     fn add_parents(
@@ -172,8 +170,7 @@ fn id_hashes(
     filter: &RowFilter,
     field: SpanField,
 ) -> Result<Vec<(u64, u64)>, StorageError> {
-    let mut candidates = RowSet::empty(source.row_count());
-    parts.iter().for_each(|part| candidates.insert_range(part.rows.clone()));
+    let candidates = visible_rows(source, parts);
     let matching = filter.filter_candidates(source, query.tenant(), candidates)?;
     let Some(LoadedColumn {
         rows,

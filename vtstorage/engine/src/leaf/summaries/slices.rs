@@ -3,17 +3,16 @@
 //! A slice is a set of sources and not a time range, so its size is bounded even if all blocks cover the same time. A
 //! trace with parts in several slices may be a candidate in each of them.
 
+use super::numbered::FoundTraces;
+use super::table::{TraceTable, TraceTableSpec};
 use super::window::TraceWindow;
+use crate::leaf::fanout::map_in_parallel;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::rows::ScanSource;
-use crate::leaf::scan;
-use crate::leaf::search::{self, BYTES_PER_ID, BYTES_PER_TRACE, SearchCandidates};
+use crate::leaf::search::{self, BYTES_PER_ID, BYTES_PER_TRACE};
 use common_model::ids::TraceId;
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::contract::QueryContext;
 use common_plan::query::TraceOrder;
-use parking_lot::Mutex;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::StoredBlock;
@@ -22,33 +21,26 @@ use vtstorage_format::block::StoredBlock;
 /// concurrently.
 const SLICES_PER_MEMORY_LIMIT: usize = 5;
 
-/// Maximum number of traces per slice. Each slice scans the trace ids of its whole window, which favors large slices,
-/// but little is gained beyond this size.
+/// Maximum number of traces per slice. Each slice scans the trace ids of its neighbors, which favors large slices, but
+/// little is gained beyond this size.
 const MAX_TRACES_PER_SLICE: usize = 1 << 20;
 
 /// Each slice may be this many times as large as the previous one.
 const SLICE_GROWTH_FACTOR: usize = 4;
 
 /// Estimated number of spans per trace, for sources such as heads that do not count their traces.
-pub(super) const SPANS_PER_TRACE: usize = 8;
+const SPANS_PER_TRACE: usize = 8;
 
 /// A subset of the sources in a query's time range.
-pub(super) struct SourceSlice {
+pub(in crate::leaf) struct SourceSlice {
     /// All heads belong to the first slice, because the store bounds their size.
-    pub(super) has_heads: bool,
+    has_heads: bool,
     /// Ordered by day and id.
     blocks: Vec<Arc<StoredBlock>>,
     /// Contains the start time of each of the slice's spans that is in the query's time range.
     pub(super) range: TimeRange,
     /// Approximate number of traces in the slice.
-    pub(super) trace_count: usize,
-}
-
-/// The traces of a slice that have a matching span. The list may contain duplicates.
-pub(super) struct SliceCandidates {
-    pub(super) traces: Vec<TraceId>,
-    /// Releases the memory of `traces` when it is dropped.
-    _memory: QueryContext,
+    trace_count: usize,
 }
 
 impl SourceSlice {
@@ -107,69 +99,72 @@ impl SourceSlice {
         Arc::new(self)
     }
 
-    pub(super) fn contains(&self, block: &StoredBlock) -> bool {
+    /// True if the slice counts the spans of this source.
+    pub(in crate::leaf) fn contains(&self, source: &ScanSource) -> bool {
+        let ScanSource::Block(block) = source else {
+            return self.has_heads;
+        };
         self.blocks
             .binary_search_by_key(&(block.day, block.id), |entry| (entry.day, entry.id))
             .is_ok()
     }
 
-    pub(super) fn window(&self, query: &LeafQuery) -> TraceWindow {
+    fn window(&self, query: &LeafQuery) -> TraceWindow {
         // The range ends before its start if the slice has only long spans that started earlier.
         let TimeRange { start, end } = self.range;
         TraceWindow::around(query, TimeRange::new(start, end.max(start)))
     }
 
-    pub(super) fn sources(&self, query: &LeafQuery) -> Vec<ScanSource> {
+    fn sources(&self, query: &LeafQuery) -> Vec<ScanSource> {
         let heads = query.candidate_heads().filter(|_| self.has_heads);
         let blocks = self.blocks.iter().cloned().map(ScanSource::Block);
         heads.cloned().map(ScanSource::Head).chain(blocks).collect()
     }
 
-    /// Returns the traces with a matching span whose rank by `order` is at least `threshold`, restricted to
-    /// `allowed_traces` if given.
+    /// Returns the table of the traces with a matching span whose rank by `order` is at least `threshold`.
     pub(super) fn candidates(
         &self,
         query: &Arc<LeafQuery>,
-        allowed_traces: Option<SearchCandidates>,
         order: TraceOrder,
         threshold: Option<u64>,
-    ) -> Result<SliceCandidates, StorageError> {
+        spec: TraceTableSpec,
+    ) -> Result<TraceTable, StorageError> {
         let memory = query.context.scoped();
-        let candidates: Arc<Mutex<Vec<TraceId>>> = Arc::default();
-        if allowed_traces
-            .as_ref()
-            .is_none_or(|allowed_traces| !allowed_traces.is_empty())
-        {
-            let shared_memory = memory.clone();
-            let shared_candidates = candidates.clone();
-            let mut sources = self.sources(query);
-            sources.retain(|source| source.may_match(query));
-            scan::for_each(query, sources, move |query, reader| {
-                let Some(mut matching) = search::rows_reaching_threshold(query, reader.source(), order, threshold)?
-                else {
-                    return Ok(ControlFlow::Continue(()));
-                };
-                reader.record_scanned(query);
-                query
-                    .hidden
-                    .remove_from(reader.source(), query.tenant(), &mut matching)?;
-                let traces = reader.source().trace_runs(query.tenant(), &matching)?;
-                let mut found: Vec<TraceId> = traces.into_iter().map(|(trace, _)| trace).collect();
-                found.dedup();
-                found.retain(|trace| {
-                    allowed_traces
-                        .as_ref()
-                        .is_none_or(|allowed_traces| allowed_traces.contains(trace))
-                });
-                shared_memory.reserve(found.len() * BYTES_PER_ID, "looking for traces")?;
-                shared_candidates.lock().extend(found);
-                Ok(ControlFlow::Continue(()))
-            })?;
-        }
-        let traces = std::mem::take(&mut *candidates.lock());
-        Ok(SliceCandidates {
-            traces,
-            _memory: memory,
-        })
+        let mut sources = self.sources(query);
+        sources.retain(|source| source.may_match(query));
+        let shared = (query.clone(), memory.clone());
+        let mut found = map_in_parallel(query, sources, move |source| {
+            let (query, memory) = &shared;
+            let ids = matching_traces(query, &source, order, threshold)?;
+            memory.reserve(ids.len() * BYTES_PER_ID, "looking for traces")?;
+            let origin = match source {
+                ScanSource::Head(_) => None,
+                ScanSource::Block(block) => Some(block),
+            };
+            Ok(FoundTraces { ids, origin })
+        })?;
+        found.retain(|found| !found.ids.is_empty());
+        TraceTable::build(query, found, self.window(query), spec)
     }
+}
+
+fn matching_traces(
+    query: &LeafQuery,
+    source: &ScanSource,
+    order: TraceOrder,
+    threshold: Option<u64>,
+) -> Result<Vec<TraceId>, StorageError> {
+    source.read(query, |reader| {
+        let Some(mut matching) = search::rows_reaching_threshold(query, reader.source(), order, threshold)? else {
+            return Ok(Vec::new());
+        };
+        reader.record_scanned(query);
+        query
+            .hidden
+            .remove_from(reader.source(), query.tenant(), &mut matching)?;
+        let traces = reader.source().trace_runs(query.tenant(), &matching)?;
+        let mut ids: Vec<TraceId> = traces.into_iter().map(|(trace, _)| trace).collect();
+        ids.dedup();
+        Ok(ids)
+    })
 }

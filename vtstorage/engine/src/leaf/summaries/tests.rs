@@ -1,10 +1,12 @@
 //! Compares summaries of random traces with the reference implementation, for any distribution of spans over heads and
 //! blocks.
 
+mod adjacency;
 mod long_traces;
 mod roots;
 mod shared_ids;
 mod slices;
+mod trees;
 
 use crate::leaf::aggregate::tests::{self as aggregates, groups};
 use crate::leaf::testing::{filter, single_column, spans};

@@ -1,12 +1,15 @@
-//! Finds the blocks of a time window that hold some traces, by a scan or by the index, whichever is cheaper.
+//! Finds the blocks that hold some traces. In each partition it chooses the cheapest of three ways: to scan all blocks,
+//! to look up all traces in the index, or to scan the neighbors of the blocks in which the traces were found.
 
+use super::numbered::{FoundTraces, NumberedTraces};
 use crate::leaf::fanout;
 use crate::leaf::query::LeafQuery;
+use crate::store::PartitionView;
 use common_model::date::Date;
 use common_model::ids::TraceId;
 use common_model::time::{TimeRange, UnixNanos};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -21,14 +24,14 @@ const IDS_PER_SEEK: usize = 32;
 /// Up to this many traces are looked up individually, regardless of the block's size.
 const MIN_SEEKS: usize = 4;
 
-/// The range of span start times that is searched for the parts of traces.
+/// The range of span start times in which nearly all spans of some traces are. Only its blocks are worth scanning.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(in crate::leaf) struct TraceWindow(TimeRange);
 
 /// A block that may hold spans of some traces.
-pub(in crate::leaf) struct BlockWithTraces {
-    pub(in crate::leaf) block: Arc<StoredBlock>,
-    /// The indexes of these traces, or `None` if it is cheaper to scan all trace ids of the block.
+pub(super) struct BlockWithTraces {
+    pub(super) block: Arc<StoredBlock>,
+    /// The numbers of these traces, or `None` if it is cheaper to scan all trace ids of the block.
     pub(super) traces: Option<Vec<u32>>,
 }
 
@@ -39,6 +42,51 @@ impl BlockWithTraces {
         if traces.len() > MIN_SEEKS.max(self.block.summary.traces as usize / IDS_PER_SEEK) {
             self.traces = None;
         }
+    }
+}
+
+pub(super) type FoundBlocks = BTreeMap<(Date, BlockId), BlockWithTraces>;
+
+/// A way to search a partition without looking up all traces.
+struct PartitionScan {
+    blocks: Vec<Arc<StoredBlock>>,
+    /// The traces that may also be in other blocks.
+    looked_up: Vec<u32>,
+}
+
+impl PartitionScan {
+    /// Returns the cost in index lookups.
+    fn cost(&self, query: &LeafQuery) -> usize {
+        self.blocks.len() * query.index.lookups_per_block_scan() + self.looked_up.len()
+    }
+
+    /// Returns `None` if no trace was found in a block that is joined with the partition.
+    fn of_neighbors(
+        query: &LeafQuery,
+        partition: &PartitionView,
+        starts: TimeRange,
+        traces: &NumberedTraces,
+    ) -> Option<Self> {
+        let origins = traces.origins.iter().map(Option::as_ref);
+        let neighborhoods: Vec<_> = origins
+            .map(|origin| query.adjacency.neighborhood(origin?, partition.day))
+            .collect();
+        if neighborhoods.iter().all(Option::is_none) {
+            return None;
+        }
+        let neighbors: BTreeSet<BlockId> = neighborhoods.iter().flatten().flat_map(|near| near.blocks()).collect();
+        let neighbors = neighbors.into_iter().filter_map(|id| partition.block(id));
+        let blocks = neighbors.chain(query.adjacency.unjoined(partition));
+        let blocks = blocks.filter(|block| query.has_tenant_rows(block) && TraceWindow(starts).overlaps(block));
+        let needs_lookup = |(trace, origin): &(u32, &u32)| {
+            let near = neighborhoods.get(**origin as usize).and_then(Option::as_ref);
+            near.is_none_or(|near| near.is_scattered(traces.hashes.hash(*trace)))
+        };
+        let looked_up = (0..).zip(&traces.origin_indexes).filter(needs_lookup);
+        Some(Self {
+            blocks: blocks.cloned().collect(),
+            looked_up: looked_up.map(|(trace, _)| trace).collect(),
+        })
     }
 }
 
@@ -54,11 +102,11 @@ impl TraceWindow {
         }))
     }
 
-    pub(in crate::leaf) fn starts(self) -> TimeRange {
+    pub(super) fn starts(self) -> TimeRange {
         self.0
     }
 
-    pub(super) fn overlaps(self, block: &StoredBlock) -> bool {
+    fn overlaps(self, block: &StoredBlock) -> bool {
         let summary = &block.summary;
         self.0
             .overlaps(UnixNanos(summary.min_start), UnixNanos(summary.max_start))
@@ -69,62 +117,100 @@ impl TraceWindow {
         query.view.blocks_overlapping(query.tenant(), self.0)
     }
 
-    /// Returns the blocks in the window that may hold spans of `traces`, ordered by day and id. These are all blocks of
-    /// the window, unless it is cheaper to look up each trace in the index.
+    /// Returns the blocks in the window that may hold spans of `traces`, ordered by day and id.
     pub(in crate::leaf) fn blocks_with(
         self,
         query: &Arc<LeafQuery>,
         traces: &[TraceId],
-    ) -> Result<Vec<BlockWithTraces>, StorageError> {
-        // Each partition has its own index, in which each trace has to be looked up.
-        let partitions = query.view.partitions_within(self.0);
-        let has_tenant = partitions.filter(|partition| !partition.blocks.of_tenant(query.tenant()).is_empty());
-        let lookups = traces.len() * has_tenant.count();
-        let mut blocks = query.view.blocks_newest_first(query.tenant(), self.0);
-        if blocks
-            .nth(lookups / query.index.lookups_per_block_scan().max(1))
-            .is_some()
-        {
-            return self.look_up(query, traces);
-        }
-        let scanned = |block| BlockWithTraces { block, traces: None };
-        Ok(self.blocks(query).into_iter().map(scanned).collect())
+    ) -> Result<Vec<Arc<StoredBlock>>, StorageError> {
+        let traces = Arc::new(NumberedTraces::new(FoundTraces::anywhere(traces)));
+        let found = self.search(query, self.0, &traces)?;
+        Ok(found.into_values().map(|found| found.block).collect())
     }
 
-    /// Like [`Self::blocks_with`], but always uses the index.
-    pub(super) fn look_up(
+    /// Returns the blocks that overlap `starts`, which contains the window, and may hold spans of `traces`.
+    pub(super) fn search(
         self,
         query: &Arc<LeafQuery>,
-        traces: &[TraceId],
-    ) -> Result<Vec<BlockWithTraces>, StorageError> {
-        // Sort in index order, so that each thread reads one contiguous range of the index.
-        let mut sorted: Vec<(u64, u32)> = traces.iter().map(TraceId::hash).zip(0..).collect();
-        sorted.sort_unstable();
-        let lookups = sorted.len().div_ceil(TRACES_PER_LOOKUP);
-        let found: Arc<Mutex<BTreeMap<(Date, BlockId), BlockWithTraces>>> = Arc::default();
-        let shared_query = query.clone();
-        let shared_found = found.clone();
-        fanout::for_each(&query.pool, query.pool.threads(), lookups, move |lookup| {
-            let query = &shared_query;
-            let chunk = sorted.chunks(TRACES_PER_LOOKUP).nth(lookup).unwrap_or_default();
-            let hashes: Vec<u64> = chunk.iter().map(|(hash, _)| *hash).collect();
-            let indexed = query
-                .index
-                .blocks_of_traces_within(&query.view, query.tenant(), &hashes, self.0)?;
-            let mut found = shared_found.lock();
-            for ((_, trace), blocks) in chunk.iter().zip(indexed) {
-                for block in blocks.into_iter().filter(|block| self.overlaps(block)) {
-                    let key = (block.day, block.id);
-                    let traces = Some(Vec::new());
-                    found
-                        .entry(key)
-                        .or_insert(BlockWithTraces { block, traces })
-                        .add(*trace);
-                }
+        starts: TimeRange,
+        traces: &Arc<NumberedTraces>,
+    ) -> Result<FoundBlocks, StorageError> {
+        let mut scans = Vec::new();
+        for partition in query.view.partitions_within(starts) {
+            let day = partition.day;
+            let starts = TimeRange::new(starts.start.max(day.start()), starts.end.min(day.end()));
+            scans.push((starts, self.cheapest_scan(query, partition, starts, traces)));
+        }
+        let mut found = FoundBlocks::new();
+        // Consecutive partitions are looked up together, because their indexes may have to be downloaded.
+        for run in scans.chunk_by(|a, b| a.1.is_none() && b.1.is_none()) {
+            let [(first, scan), ..] = run else { continue };
+            let starts = run.iter().map(|(starts, _)| *starts).fold(*first, TimeRange::hull);
+            let looked_up = match scan {
+                Some(scan) => scan.looked_up.clone(),
+                None => (0..traces.len()).collect(),
+            };
+            found.append(&mut look_up(query, starts, traces, looked_up)?);
+            for block in scan.iter().flat_map(|scan| &scan.blocks).cloned() {
+                found.insert((block.day, block.id), BlockWithTraces { block, traces: None });
             }
-            Ok(ControlFlow::Continue(()))
-        })?;
-        let found = std::mem::take(&mut *found.lock());
-        Ok(found.into_values().collect())
+        }
+        Ok(found)
     }
+
+    /// Returns `None` if it is cheapest to look up all traces.
+    fn cheapest_scan(
+        self,
+        query: &LeafQuery,
+        partition: &PartitionView,
+        starts: TimeRange,
+        traces: &NumberedTraces,
+    ) -> Option<PartitionScan> {
+        let lookups = traces.ids.len();
+        let affordable_blocks = lookups / query.index.lookups_per_block_scan().max(1);
+        let blocks = partition.blocks.newest_first(query.tenant(), starts);
+        let of_all = PartitionScan {
+            blocks: blocks.take(affordable_blocks + 1).cloned().collect(),
+            looked_up: Vec::new(),
+        };
+        let of_all = Some(of_all).filter(|scan| scan.blocks.iter().all(|block| self.overlaps(block)));
+        let of_neighbors = PartitionScan::of_neighbors(query, partition, starts, traces);
+        let scans = of_all.into_iter().chain(of_neighbors);
+        scans
+            .filter(|scan| scan.cost(query) <= lookups)
+            .min_by_key(|scan| scan.cost(query))
+    }
+}
+
+/// Returns the blocks that overlap `starts` and in which the index has the traces with these ascending `numbers`.
+pub(super) fn look_up(
+    query: &Arc<LeafQuery>,
+    starts: TimeRange,
+    traces: &Arc<NumberedTraces>,
+    numbers: Vec<u32>,
+) -> Result<FoundBlocks, StorageError> {
+    let lookups = numbers.len().div_ceil(TRACES_PER_LOOKUP);
+    let found: Arc<Mutex<FoundBlocks>> = Arc::default();
+    let shared = (query.clone(), traces.clone(), found.clone());
+    // The numbers are in index order, so each thread reads one contiguous range of the index.
+    fanout::for_each(&query.pool, query.pool.threads(), lookups, move |lookup| {
+        let (query, traces, found) = &shared;
+        let chunk = numbers.chunks(TRACES_PER_LOOKUP).nth(lookup).unwrap_or_default();
+        let hashes: Vec<u64> = chunk.iter().map(|trace| traces.hashes.hash(*trace)).collect();
+        let indexed = (query.index).blocks_of_traces_within(&query.view, query.tenant(), &hashes, starts)?;
+        let mut found = found.lock();
+        for (trace, blocks) in chunk.iter().zip(indexed) {
+            for block in blocks.into_iter().filter(|block| TraceWindow(starts).overlaps(block)) {
+                let key = (block.day, block.id);
+                let traces = Some(Vec::new());
+                found
+                    .entry(key)
+                    .or_insert(BlockWithTraces { block, traces })
+                    .add(*trace);
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    })?;
+    let found = std::mem::take(&mut *found.lock());
+    Ok(found)
 }

@@ -32,6 +32,7 @@ use crate::store::disk::partition::{Partition, PartitionState};
 use crate::store::disk::partitions::{create, destroy, put_state};
 use crate::store::disk::summary_record::SummaryRecord;
 use crate::store::disk::{families, keys};
+use crate::store::memory::adjacency::BlockAdjacency;
 use crate::store::memory::block_list::BlockList;
 use crate::store::memory::heads::HeadManager;
 use crate::store::memory::view::{PartitionMap, PartitionView};
@@ -65,6 +66,8 @@ pub(crate) struct BlockSet {
     corruption: Arc<CorruptionTracker>,
     rollups: Arc<RollupStore>,
     group_filters: Arc<GroupFilterStore>,
+    /// Held only to clone or replace the pointer.
+    adjacency: Mutex<Arc<BlockAdjacency>>,
     commit: Mutex<()>,
     /// Held for a few in-memory steps, during which no other lock is acquired.
     retired: Mutex<RetiredData>,
@@ -84,6 +87,7 @@ impl BlockSet {
     ) -> Self {
         Self {
             group_filters: Arc::new(GroupFilterStore::new(context.rocks.clone())),
+            adjacency: Mutex::default(),
             commit: Mutex::default(),
             retired: Mutex::default(),
             deleted_bytes: Mutex::default(),
@@ -113,6 +117,15 @@ impl BlockSet {
 
     pub(crate) fn group_filters(&self) -> &GroupFilterStore {
         &self.group_filters
+    }
+
+    pub(crate) fn adjacency(&self) -> Arc<BlockAdjacency> {
+        self.adjacency.lock().clone()
+    }
+
+    /// Needs no commit lock, because only one thread calls it.
+    pub(crate) fn set_adjacency(&self, adjacency: Arc<BlockAdjacency>) {
+        *self.adjacency.lock() = adjacency;
     }
 
     pub(crate) fn corruption(&self) -> &CorruptionTracker {

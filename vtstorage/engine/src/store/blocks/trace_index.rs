@@ -9,7 +9,9 @@ use crate::store::disk::keys;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, StoredBlock};
 
+use crate::store::memory::adjacency::BlockAdjacency;
 use crate::store::memory::view::{PartitionView, StoreView};
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::otlp::ResourceCache;
 use rocksdb::ReadOptions;
@@ -52,6 +54,10 @@ impl BlockFinder {
         self.blocks.group_filters.clone()
     }
 
+    pub(crate) fn adjacency(&self) -> Arc<BlockAdjacency> {
+        self.blocks.adjacency()
+    }
+
     /// Returns the cache of recently decoded resources.
     pub fn resources(&self) -> Arc<ResourceCache> {
         self.resources.clone()
@@ -77,17 +83,37 @@ impl BlockSet {
         let mut found = vec![Vec::new(); hashes.len()];
         let partitions = view.partitions().rev();
         for partition in partitions.filter(|partition| !partition.blocks.of_tenant(tenant).is_empty()) {
-            match self.lookup_in_partition(partition, tenant, &traces) {
+            let mut indexed = Vec::with_capacity(traces.len());
+            let add = |(_, position), block| indexed.push((position, block));
+            match self.lookup_in_partition(partition, tenant, &traces, add) {
                 Err(error) if error.is_corruption() => {
                     // Without the index, any block may hold any trace.
                     self.record_index_corruption(partition.day, &error);
                     let all = partition.blocks.iter();
                     found.iter_mut().for_each(|blocks| blocks.extend(all.clone().cloned()));
                 }
-                indexed => self.add_indexed(partition, indexed?, &mut found),
+                Err(error) => return Err(error),
+                Ok(()) => self.add_indexed(partition, indexed, &mut found),
             }
         }
         Ok(found)
+    }
+
+    /// Looks up traces in the current partitions that are [adjacent](BlockAdjacency::are_adjacent) to `day`, like
+    /// [`Self::lookup_in_partition`]. It misses the blocks that are replaced in the meantime.
+    pub(crate) fn look_up_around(
+        &self,
+        day: Date,
+        tenant: TenantId,
+        traces: &[(u64, usize)],
+        mut visit: impl FnMut((u64, usize), BlockId),
+    ) -> Result<(), StorageError> {
+        for partition in self.partitions().values() {
+            if BlockAdjacency::are_adjacent(day, partition.day) && !partition.blocks.of_tenant(tenant).is_empty() {
+                self.lookup_in_partition(partition, tenant, traces, &mut visit)?;
+            }
+        }
+        Ok(())
     }
 
     /// Adds the index matches to the result of each trace, by its position, along with the blocks that have left the
@@ -119,14 +145,15 @@ impl BlockSet {
         }
     }
 
-    /// Looks up traces in a partition's index. `traces` holds their hashes in ascending order, each with its position
-    /// in the result.
+    /// Calls `visit` with each of `traces` and each of its blocks in a partition's index. `traces` holds hashes in
+    /// ascending order, each with a number that the caller chooses.
     fn lookup_in_partition(
         &self,
         partition: &PartitionView,
         tenant: TenantId,
         traces: &[(u64, usize)],
-    ) -> Result<Vec<(usize, BlockId)>, StorageError> {
+        mut visit: impl FnMut((u64, usize), BlockId),
+    ) -> Result<(), StorageError> {
         let use_scan = is_dense(partition, traces);
         let mut options = ReadOptions::default();
         if use_scan {
@@ -136,7 +163,6 @@ impl BlockSet {
         }
         let family = self.context.rocks.family(&partition.partition.index)?;
         let mut entries = self.context.rocks.db().raw_iterator_cf_opt(&family, options);
-        let mut blocks = Vec::with_capacity(traces.len());
         let mut last = None;
         for (hash, position) in traces {
             let prefix = keys::trace_prefix(tenant, *hash);
@@ -152,13 +178,13 @@ impl BlockSet {
                 .filter(|key| key.starts_with(&prefix))
                 .and_then(keys::trace_block)
             {
-                blocks.push((*position, block));
+                visit((*hash, *position), block);
                 entries.next();
             }
             entries.status()?;
             last = Some(*hash);
         }
-        Ok(blocks)
+        Ok(())
     }
 }
 

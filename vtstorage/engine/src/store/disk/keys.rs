@@ -16,6 +16,7 @@
 //! | `default` | `mthinned` | JSON: the days whose full variant this store has started to delete |
 //! | `default` | `mepoch_groups` | JSON: the epoch groups within which duplicate spans are joined |
 //! | `default` | `e` id u64 | JSON: the store's progress on an erasure request |
+//! | `default` | `j` day u32 | version, which blocks of the partition share traces: see `memory::adjacency` |
 //! | `default` | `l` id u64 | an erasure list, as text |
 //! | `default` | `w` day u32 | empty: the partition's files may contain erased data |
 //! | `default` | `x` day u32 | empty: the partition's files may contain spans past their tenant's retention |
@@ -91,6 +92,7 @@ pub(crate) const INDEX_SENTINELS: [&[u8]; 2] = [b"a", b"z"];
 
 /// One-byte key prefixes.
 pub(crate) const ERASURE: u8 = b'e';
+pub(crate) const ADJACENCY: u8 = b'j';
 const ERASURE_LIST: u8 = b'l';
 pub(crate) const COMPACT_AFTER_ERASURE: u8 = b'w';
 pub(crate) const COMPACT_AFTER_EXPIRY: u8 = b'x';
@@ -160,6 +162,15 @@ pub(crate) fn usage_recorded_before(version: u8) -> Vec<u8> {
 
 pub(crate) fn digests(epoch: Epoch, group: u64) -> Vec<u8> {
     [&[DIGESTS][..], &epoch.0.to_be_bytes(), &group.to_be_bytes()].concat()
+}
+
+pub(crate) fn adjacency(day: Date) -> Vec<u8> {
+    [&[ADJACENCY][..], &day.0.to_be_bytes()].concat()
+}
+
+pub(crate) fn parse_adjacency(key: &[u8]) -> Option<Date> {
+    let day = key.strip_prefix(&[ADJACENCY])?;
+    Some(Date(u32::from_be_bytes(day.try_into().ok()?)))
 }
 
 pub(crate) fn erasure(id: ErasureId) -> Vec<u8> {

@@ -125,6 +125,7 @@ impl Engine {
         engine.spawn_worker("vt-sync", |store| store.syncer.run())?;
         engine.spawn_worker("vt-weigh", |store| store.usage.run())?;
         engine.spawn_worker("vt-filter", |store| store.filter_builder.run())?;
+        engine.spawn_worker("vt-join", |store| store.adjacency_builder.run())?;
         Ok(engine)
     }
 
@@ -407,6 +408,7 @@ fn stop(inner: &StoreInner, threads: Vec<JoinHandle<()>>) {
     inner.expiry.stop();
     inner.usage.stop();
     inner.filter_builder.stop();
+    inner.adjacency_builder.stop();
     inner.rollups.cancel_builds();
     inner.syncer.stop();
     inner.blocks.corruption().signal.stop();

@@ -205,7 +205,7 @@ impl StoreInner {
         let of_partitions = partitions
             .values()
             .map(|view| view.blocks.stats().memory_bytes + view.catalog.memory_bytes());
-        (of_partitions.sum::<usize>() + self.rollups.index().memory_bytes()) as u64
+        (of_partitions.sum::<usize>() + self.rollups.index().memory_bytes() + self.blocks.adjacency().bytes()) as u64
     }
 }
 
@@ -221,6 +221,10 @@ fn describe_gauges() {
         (
             "vt_group_filter_pending_blocks",
             "Blocks on disk without a group filter, which searches cannot skip",
+        ),
+        (
+            "vt_trace_join_pending_blocks",
+            "Blocks on disk whose traces have not been looked up yet, so that queries on whole traces must do that",
         ),
         (
             "vt_group_filter_bytes",

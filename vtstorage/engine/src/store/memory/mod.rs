@@ -7,6 +7,7 @@
 //! running appends. Batches are inserted into the head one at a time, because each is checked for duplicates of earlier
 //! spans (`recent`). A second lock guards the state that queries take their view from, and is held only briefly.
 
+pub(super) mod adjacency;
 pub(super) mod block_list;
 pub(super) mod heads;
 pub(super) mod readers;

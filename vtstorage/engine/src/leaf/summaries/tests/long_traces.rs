@@ -75,7 +75,6 @@ proptest! {
 
 #[test]
 fn prefilters_keep_a_trace_whose_root_is_before_the_horizon() {
-    // With this many candidates, the required root is searched first.
     let mut spans = hourly_traces(60);
     spans.push(span(9_000, 1, "order", NOON));
     spans.push(span(9_000, 2, "refund", NOON + 58 * HOUR));

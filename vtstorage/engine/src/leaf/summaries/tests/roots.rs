@@ -240,7 +240,7 @@ fn root_lookup_respects_the_memory_limit() {
     // The smallest slice, a head and a block, has 480 traces.
     let result = run_with_limit(30_000);
     assert!(
-        matches!(&result, Err(QueryError::OverBudget { what, .. }) if what.contains("roots")),
+        matches!(&result, Err(QueryError::OverBudget { what, .. }) if what.contains("whole traces")),
         "{result:?}"
     );
 }
