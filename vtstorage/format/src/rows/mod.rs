@@ -247,6 +247,18 @@ mod tests {
     }
 
     #[test]
+    fn insert_from_moves_members_across_words() {
+        let mut other = RowSet::empty(200);
+        (0..200).step_by(3).for_each(|row| other.insert(row));
+        for (start, range) in [(0, 0..200), (61, 2..140), (5, 63..65), (128, 64..128), (7, 9..9)] {
+            let mut set = RowSet::empty(210);
+            set.insert_from(start, &other, range.clone());
+            let members = range.clone().filter(|row| row % 3 == 0);
+            assert!(set.iter().eq(members.map(|row| row - range.start + start)), "{range:?}");
+        }
+    }
+
+    #[test]
     fn ranked_rows_map_between_rows_and_ranks() {
         for members in [vec![], vec![0, 63, 64, 129], vec![70], (0..130).collect()] {
             let mut rows = RowSet::empty(130);

@@ -52,6 +52,20 @@ impl RowSet {
         }
     }
 
+    /// Inserts the members that `other` has in `range`, moved so that the range begins at `start`.
+    pub fn insert_from(&mut self, start: u32, other: &Self, range: Range<u32>) {
+        let mut copied = 0;
+        while copied < range.len() as u32 {
+            let (from, to) = (range.start + copied, start + copied);
+            // As many bits as stay within one word on both sides.
+            let count = (range.end - from).min(64 - from % 64).min(64 - to % 64);
+            let word = other.words().get(from as usize / 64).copied().unwrap_or_default();
+            let bits = (word >> (from % 64)) & (u64::MAX >> (64 - count));
+            self.insert_word(to as usize / 64, bits << (to % 64));
+            copied += count;
+        }
+    }
+
     /// Returns the total number of rows, including those that are not members.
     pub fn row_count(&self) -> u32 {
         self.row_count

@@ -27,7 +27,7 @@ use vtstorage_format::rows::{RowSet, RowSource};
 
 /// A span groups query that is compiled for columns.
 pub(in crate::leaf) struct TraceAggregation {
-    selector: ColumnarSelector,
+    selector: Arc<ColumnarSelector>,
     keys: Vec<TraceGroupKey>,
     /// An aggregation that has only the functions, without group keys.
     functions: PreparedAggregation,
@@ -84,34 +84,31 @@ impl TraceAggregation {
         slice: &Arc<SourceSlice>,
     ) -> Result<(TraceTable, (AggregateGroups, usize)), StorageError> {
         let idle: Arc<Mutex<Vec<GroupAccumulator>>> = Arc::default();
-        let unsplit = table.unsplit_traces();
-        let mut decidable = table.without(&table.ambiguous_traces());
-        if !self.needs_only_roots() {
-            // A span that was stored under two epochs is in two sources, and only the full evaluation counts it once.
-            decidable = decidable.restricted_to(&unsplit);
-        }
-        let shared = (self.clone(), slice.clone(), idle.clone(), unsplit);
-        let evaluated = decidable.map_sources(query, move |query, found, traces| {
-            let (aggregation, slice, idle, unsplit) = &shared;
-            if !slice.contains(&found.source) {
-                return Ok(Vec::new());
-            }
-            let Some(selected) = aggregation.selector.select(query, found, traces, unsplit)? else {
-                return Ok(Vec::new());
-            };
-            let accumulator = idle.lock().pop();
-            let mut accumulator = accumulator.unwrap_or_else(|| aggregation.new_accumulator());
-            found.read(query, |source| {
-                aggregation.add_source(query, source, traces, selected.rows, &mut accumulator)
+        // A span that was stored under two epochs is in two sources. Only a join shows that it must count once.
+        let split = (self.columns().duration && !self.selector.relates_spans()).then(|| table.split_traces());
+        let decidable = split
+            .as_ref()
+            .map_or_else(|| table.clone(), |split| table.without(split));
+        let shared = (self.clone(), idle.clone());
+        let (mut undecided, _) =
+            (self.selector).select(query, &decidable, Some(slice.clone()), move |query, selected| {
+                let (aggregation, idle) = &shared;
+                let accumulator = idle.lock().pop();
+                let mut accumulator = accumulator.unwrap_or_else(|| aggregation.new_accumulator());
+                selected.source.read(query, |source| {
+                    aggregation.add_source(query, source, selected.traces, selected.rows, &mut accumulator)
+                })?;
+                idle.lock().push(accumulator);
+                Ok(())
             })?;
-            idle.lock().push(accumulator);
-            Ok(selected.parts.iter().map(|part| part.trace).collect())
-        })?;
+        if let Some(split) = &split {
+            undecided.union(split);
+        }
         let mut total = self.new_accumulator();
         let accumulators = std::mem::take(&mut *idle.lock());
         accumulators.into_iter().try_for_each(|other| total.merge(other))?;
         total.update_reservation(&query.context)?;
-        Ok((table.without(&table.set_of(evaluated.concat())), total.into_groups()))
+        Ok((table.restricted_to(&undecided), total.into_groups()))
     }
 
     fn new_accumulator(&self) -> GroupAccumulator {

@@ -25,6 +25,14 @@ pub(in crate::leaf) enum SourceReader<'r, 's> {
 }
 
 impl ScanSource {
+    /// Returns the number of its rows, of all tenants.
+    pub(in crate::leaf) fn row_count(&self) -> u32 {
+        match self {
+            Self::Head(head) => head.batch.rows.len() as u32,
+            Self::Block(block) => block.summary.rows,
+        }
+    }
+
     /// Returns the earliest start time of its spans.
     pub(in crate::leaf) fn min_start(&self) -> u64 {
         match self {

@@ -1,6 +1,7 @@
 //! The columns of a [trace table](super::table): the root and the duration of each trace. Each part of a trace
 //! contributes to them separately, so no trace is loaded as a whole.
 
+use super::load::numbers_by_row;
 use super::locate::{LocatedParts, TracePart, map_sources, visible_rows};
 use super::table::MEMORY_PURPOSE;
 use crate::leaf::query::LeafQuery;
@@ -12,7 +13,7 @@ use hashbrown::HashMap;
 use std::ops::BitOr;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::rows::{LoadedColumn, LoadedColumns, LoadedRows, LoadedValues, RowSet, RowSource};
+use vtstorage_format::rows::{LoadedColumns, RowSet, RowSource};
 
 /// The root index of a trace that has no root.
 const NO_ROOT: u32 = 0;
@@ -249,31 +250,4 @@ impl SourceColumns {
         }
         Ok(())
     }
-}
-
-/// Returns a number for each row of the source. Those of `rows` are the values of `field`.
-fn numbers_by_row(source: &mut dyn RowSource, field: SpanField, rows: &RowSet) -> Result<Vec<u64>, StorageError> {
-    let row_count = source.row_count() as usize;
-    let mut numbers = Vec::with_capacity(row_count);
-    match source.load(&Column::Field(field), rows)? {
-        Some(LoadedColumn {
-            rows: LoadedRows::Dense { start },
-            values: LoadedValues::UInt(values),
-        }) => {
-            numbers.resize(start as usize, 0);
-            values.copy_to(0..values.len(), &mut numbers);
-        }
-        Some(LoadedColumn { rows, values }) => {
-            for (index, row) in rows.row_numbers(values.len()).enumerate() {
-                numbers.resize(row as usize, 0);
-                numbers.push(match &values {
-                    LoadedValues::UInt(values) => values.get(index).unwrap_or_default(),
-                    values => values.int(index).unwrap_or_default().cast_unsigned(),
-                });
-            }
-        }
-        None => {}
-    }
-    numbers.resize(row_count, 0);
-    Ok(numbers)
 }

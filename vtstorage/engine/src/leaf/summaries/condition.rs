@@ -1,7 +1,7 @@
 //! Conditions on spans and on the [columns](super::columns) of their traces.
 
 use super::columns::{NeededColumns, TraceColumns};
-use super::locate::TracePart;
+use super::locate::{TracePart, rows_where};
 use crate::leaf::filter::RowFilter;
 use common_model::ids::TenantId;
 use common_plan::contract::QueryError;
@@ -17,17 +17,6 @@ pub(in crate::leaf) struct SourceTraces<'t> {
     pub(super) tenant: TenantId,
     pub(in crate::leaf) parts: &'t [TracePart],
     pub(in crate::leaf) columns: &'t TraceColumns,
-}
-
-impl SourceTraces<'_> {
-    /// Returns the subset of `rows` that is in the parts for which `is_kept` is true.
-    pub(super) fn rows_where(self, mut rows: RowSet, mut is_kept: impl FnMut(&TracePart) -> bool) -> RowSet {
-        let mut kept = RowSet::empty(rows.row_count());
-        let parts = self.parts.iter().filter(|part| is_kept(part));
-        parts.for_each(|part| kept.insert_range(part.rows.clone()));
-        rows.intersect(&kept);
-        rows
-    }
 }
 
 /// A filter, split into conditions on spans and conditions on the columns of their traces.
@@ -94,7 +83,7 @@ impl SpanCondition {
             Self::Spans(filter) => filter.filter_candidates(source, traces.tenant, rows),
             Self::Trace(field, filter) => {
                 let mut is_match = traces.columns.memoized(*field, |trace| matches(filter, trace));
-                Ok(traces.rows_where(rows, |part| is_match(part.trace)))
+                Ok(rows_where(traces.parts, rows, |part| is_match(part.trace)))
             }
             Self::All(parts) => parts
                 .iter()

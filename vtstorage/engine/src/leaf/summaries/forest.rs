@@ -1,124 +1,144 @@
-//! The parent-child structure of the traces in a block, where each span stores the row of its parent.
+//! The parent-child structure of a batch of [joined spans](JoinedSpans).
 
-use super::locate::{TracePart, visible_rows};
+use super::joined::JoinedSpans;
+use crate::leaf::query::LeafQuery;
+use common_model::ids::SpanId;
+use common_model::span::SpanKind;
+use common_model::span::parents::{ParentRef, ParentResolver, SpanLineage, resolve_tree};
+use common_plan::query::SpanField;
 use common_plan::query::traces::SpanRelation;
-use common_plan::query::{Column, SpanField};
+use common_plan::schedule::maybe_yield;
 use std::iter::successors;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::BlockRows;
-use vtstorage_format::rows::{LoadedColumn, LoadedValues, RowSet, RowSource as _};
+use vtstorage_format::rows::RowSet;
 
-/// A trace is irregular if a span has more ancestors than this. That covers cycles, and bounds the cost per span.
+/// A span with more ancestors than this may be in a cycle.
 const MAX_DEPTH: usize = 64;
 
-/// Marks a row that has no parent in the block.
+/// Marks a span without a parent.
 const NO_PARENT: u32 = u32::MAX;
 
-/// The *regular* traces of a block. Their stored parents are those that
-/// [the rules](common_model::span::parents) give, because no span is superseded, shares its id, or is in a cycle.
-#[derive(Default)]
-pub(super) struct BlockForest {
-    /// The parent row of each row of the block, or [`NO_PARENT`].
-    parents: Vec<u32>,
-    pub(super) regular_traces: Vec<TracePart>,
-}
+/// The parent of each span, without cycles.
+pub(super) struct SpanForest(Vec<u32>);
 
-impl BlockForest {
-    /// Each of `traces` must have all rows of its trace.
-    pub(super) fn read(rows: &mut BlockRows<'_>, mut traces: Vec<TracePart>) -> Result<Self, StorageError> {
-        let mut forest = Self {
-            parents: parent_rows(rows)?,
-            regular_traces: Vec::new(),
+impl SpanForest {
+    /// The most memory per span while a forest is read.
+    pub(super) const BYTES_PER_SPAN: usize = 4 * size_of::<u64>() + size_of::<u32>();
+
+    /// Resolves the parents of `spans`. Also returns the traces for which that fails, in ascending order. They may have
+    /// two records of a span.
+    pub(super) fn read(
+        query: &LeafQuery,
+        joined: &JoinedSpans,
+        spans: &RowSet,
+    ) -> Result<(Self, Vec<u32>), StorageError> {
+        let [ids, parent_ids] = joined.load_numbers(query, [SpanField::SpanId, SpanField::ParentSpanId], spans)?;
+        let lineage = |span: u32, kind: SpanKind| SpanLineage {
+            id: SpanId(ids[span as usize].to_be_bytes()),
+            parent: Some(SpanId(parent_ids[span as usize].to_be_bytes())).filter(|parent| !parent.is_zero()),
+            kind,
         };
-        let visible = visible_rows(rows, &traces);
-        let ids = span_ids(rows, &visible)?;
+        let mut forest = Self(vec![NO_PARENT; joined.count as usize]);
+        let mut resolver = ParentResolver::default();
+        let mut members = Vec::new();
         let mut sorted_ids = Vec::new();
-        traces.retain(|TracePart { rows, .. }| {
+        // The order of the spans matters only if some share an id or form a cycle.
+        let mut needing_order = Vec::new();
+        for trace in joined.traces.iter().filter(|trace| spans.contains_any(&trace.rows)) {
+            members.clear();
+            members.extend(trace.rows.clone().filter(|span| spans.contains(*span)));
             sorted_ids.clear();
-            sorted_ids.extend_from_slice(ids.get(rows.start as usize..rows.end as usize).unwrap_or_default());
+            sorted_ids.extend(members.iter().map(|span| ids[*span as usize]));
             sorted_ids.sort_unstable();
-            let is_regular = |row: u32| {
-                // The horizon may have removed a parent.
-                let has_known_parent = forest.parent(row).is_none_or(|parent| rows.contains(&parent));
-                visible.contains(row) && has_known_parent && forest.ancestors(row).nth(MAX_DEPTH).is_none()
-            };
-            sorted_ids.is_sorted_by(|a, b| a < b) && rows.clone().all(is_regular)
-        });
-        forest.regular_traces = traces;
-        Ok(forest)
+            let lineages = members.iter().map(|span| lineage(*span, SpanKind::default()));
+            forest.set_parents(&members, resolver.resolve(lineages));
+            if !sorted_ids.is_sorted_by(|a, b| a < b) || members.iter().any(|span| forest.may_begin_cycle(*span)) {
+                needing_order.push(trace);
+            }
+        }
+        if needing_order.is_empty() {
+            return Ok((forest, Vec::new()));
+        }
+
+        let [starts, kinds] = joined.load_numbers(query, [SpanField::Start, SpanField::Kind], spans)?;
+        let kind = |span: u32| kinds[span as usize] as i32;
+        let order = |span: &u32| (starts[*span as usize], ids[*span as usize], kind(*span));
+        let mut unresolved = Vec::new();
+        for trace in needing_order {
+            maybe_yield()?;
+            members.clear();
+            members.extend(trace.rows.clone().filter(|span| spans.contains(*span)));
+            members.sort_unstable_by_key(order);
+            let lineages = members.iter().map(|span| lineage(*span, SpanKind(kind(*span))));
+            forest.set_parents(&members, &resolve_tree(lineages));
+            if !members.is_sorted_by(|a, b| order(a) < order(b)) {
+                unresolved.push(trace.trace);
+            }
+        }
+        Ok((forest, unresolved))
     }
 
-    /// Returns the rows of `input` that have this relation to any row of `targets`. For siblings it returns all of
+    fn set_parents(&mut self, spans: &[u32], parents: &[ParentRef]) {
+        for (span, parent) in spans.iter().zip(parents) {
+            self.0[*span as usize] = parent.index().map_or(NO_PARENT, |index| spans[index]);
+        }
+    }
+
+    /// In every cycle, some span does not come after its parent.
+    fn may_begin_cycle(&self, span: u32) -> bool {
+        self.parent(span).is_some_and(|parent| parent >= span) && self.path_from(span).nth(MAX_DEPTH).is_some()
+    }
+
+    /// Returns the spans of `input` that have this relation to any span of `targets`. For siblings it returns all of
     /// them, because they may share a parent that is not stored.
     pub(super) fn related(&self, relation: SpanRelation, targets: &RowSet, input: &RowSet) -> RowSet {
         let mut found = RowSet::empty(input.row_count());
         match relation {
             SpanRelation::Child => {
-                let is_child = |row: &u32| self.parent(*row).is_some_and(|parent| targets.contains(parent));
-                input.iter().filter(is_child).for_each(|row| found.insert(row));
-            }
-            SpanRelation::Descendant => {
-                let is_descendant = |row: &u32| self.ancestors(*row).any(|row| targets.contains(row));
-                input.iter().filter(is_descendant).for_each(|row| found.insert(row));
+                let is_child = |span: &u32| self.parent(*span).is_some_and(|parent| targets.contains(parent));
+                input.iter().filter(is_child).for_each(|span| found.insert(span));
             }
             SpanRelation::Parent => {
-                let parents = targets.iter().filter_map(|row| self.parent(row));
-                parents.for_each(|row| found.insert(row));
-                found.intersect(input);
+                let parents = targets.iter().filter_map(|span| self.parent(span));
+                parents.for_each(|span| found.insert(span));
+            }
+            SpanRelation::Descendant => {
+                let mut visited = RowSet::empty(input.row_count());
+                let mut path = Vec::new();
+                for span in input.iter() {
+                    path.extend(self.path_from(span).take_while(|span| !visited.contains(*span)));
+                    for span in path.drain(..).rev() {
+                        visited.insert(span);
+                        if (self.parent(span)).is_some_and(|parent| targets.contains(parent) || found.contains(parent))
+                        {
+                            found.insert(span);
+                        }
+                    }
+                }
             }
             SpanRelation::Ancestor => {
-                let ancestors = targets.iter().flat_map(|row| self.ancestors(row));
-                ancestors.for_each(|row| found.insert(row));
-                found.intersect(input);
+                for span in targets.iter() {
+                    let mut ancestor = self.parent(span);
+                    // The ancestors of an already visited span have been visited too.
+                    while let Some(span) = ancestor.filter(|span| !found.contains(*span)) {
+                        found.insert(span);
+                        ancestor = self.parent(span);
+                    }
+                }
             }
             SpanRelation::Sibling => return input.clone(),
         }
+        found.intersect(input);
         found
     }
 
-    fn parent(&self, row: u32) -> Option<u32> {
-        self.parents
-            .get(row as usize)
-            .copied()
-            .filter(|parent| *parent != NO_PARENT)
+    fn parent(&self, span: u32) -> Option<u32> {
+        let parent = self.0.get(span as usize).copied();
+        parent.filter(|parent| *parent != NO_PARENT)
     }
 
-    fn ancestors(&self, row: u32) -> impl Iterator<Item = u32> {
-        successors(self.parent(row), |row| self.parent(*row))
+    /// Returns a span, followed by its ancestors.
+    fn path_from(&self, span: u32) -> impl Iterator<Item = u32> {
+        successors(Some(span), |span| self.parent(*span))
     }
-}
-
-/// Returns the parent row of each row of a block, or [`NO_PARENT`].
-fn parent_rows(rows: &mut BlockRows<'_>) -> Result<Vec<u32>, StorageError> {
-    let index = rows.parent_index()?;
-    let mut ends = index.trace_ends.iter().map(|end| end as u32);
-    let mut start = 0;
-    let mut end = ends.next().unwrap_or(NO_PARENT);
-    let parent = |(row, offset): (u32, u64)| {
-        if row >= end {
-            (start, end) = (end, ends.next().unwrap_or(NO_PARENT));
-        }
-        match offset {
-            0 => NO_PARENT,
-            offset => start + offset as u32 - 1,
-        }
-    };
-    Ok((0..).zip(index.parent_offsets.iter()).map(parent).collect())
-}
-
-/// Returns a number for each row of the block. Those of `selection` are their span ids.
-fn span_ids(rows: &mut BlockRows<'_>, selection: &RowSet) -> Result<Vec<u64>, StorageError> {
-    let mut ids = vec![0; rows.row_count() as usize];
-    if let Some(LoadedColumn {
-        rows,
-        values: LoadedValues::SpanIds(found),
-    }) = rows.load(&Column::Field(SpanField::SpanId), selection)?
-    {
-        for (row, id) in rows.row_numbers(found.len()).zip(found) {
-            if let Some(slot) = ids.get_mut(row as usize) {
-                *slot = u64::from_ne_bytes(id.0);
-            }
-        }
-    }
-    Ok(ids)
 }

@@ -79,6 +79,41 @@ fn load_fields(
     Ok((visible_rows, builder))
 }
 
+/// Returns a number for each row of the source. Those of `rows` are their values of `field`, or 0. Ids are big-endian, so
+/// that they keep their order.
+pub(super) fn numbers_by_row(
+    source: &mut dyn RowSource,
+    field: SpanField,
+    rows: &RowSet,
+) -> Result<Vec<u64>, StorageError> {
+    let mut numbers = vec![0; source.row_count() as usize];
+    let Some(LoadedColumn { rows, values }) = source.load(&Column::Field(field), rows)? else {
+        return Ok(numbers);
+    };
+    match &values {
+        LoadedValues::UInt(values) | LoadedValues::Int(values) => place_by_row(&mut numbers, &rows, values.iter()),
+        LoadedValues::SpanIds(ids) => place_by_row(&mut numbers, &rows, ids.iter().map(|id| u64::from_be_bytes(id.0))),
+        values => {
+            let number = |index| values.int(index).unwrap_or_default().cast_unsigned();
+            place_by_row(&mut numbers, &rows, (0..values.len()).map(number));
+        }
+    }
+    Ok(numbers)
+}
+
+fn place_by_row(numbers: &mut [u64], rows: &LoadedRows, values: impl ExactSizeIterator<Item = u64>) {
+    if let LoadedRows::Dense { start } = rows {
+        let slots = numbers.get_mut(*start as usize..).debug_unwrap_or_default();
+        slots.iter_mut().zip(values).for_each(|(slot, value)| *slot = value);
+        return;
+    }
+    for (row, value) in rows.row_numbers(values.len()).zip(values) {
+        if let Some(slot) = numbers.get_mut(row as usize) {
+            *slot = value;
+        }
+    }
+}
+
 /// The fields of a [`SpanNode`].
 pub(super) const NODE_FIELDS: [SpanField; 7] = [
     SpanField::SpanId,

@@ -117,6 +117,15 @@ pub(super) fn visible_rows(source: &dyn RowSource, parts: &[TracePart]) -> RowSe
     rows
 }
 
+/// Returns the subset of `rows` that is in the parts for which `is_kept` is true.
+pub(super) fn rows_where(parts: &[TracePart], mut rows: RowSet, mut is_kept: impl FnMut(&TracePart) -> bool) -> RowSet {
+    let mut kept = RowSet::empty(rows.row_count());
+    let parts = parts.iter().filter(|part| is_kept(part));
+    parts.for_each(|part| kept.insert_range(part.rows.clone()));
+    rows.intersect(&kept);
+    rows
+}
+
 /// Returns the traces of the parts that have any of `rows`.
 pub(super) fn traces_with(parts: &[TracePart], rows: &RowSet) -> Vec<u32> {
     let found = parts.iter().filter(|part| rows.contains_any(&part.rows));

@@ -2,25 +2,26 @@
 //!
 //! A trace is evaluated with all of its spans, which may be in several blocks and heads. First, candidates are found in
 //! rank order, using a single-span condition that lets block statistics rule out blocks. Then the candidates are
-//! evaluated until no other trace can enter the result, and the resulting traces are summarized. If the best few
+//! evaluated until no other trace can enter the result, and the resulting traces are summarized. If the best
 //! thousand candidates are not enough, the rest of the time range is processed in `slices`, so that memory usage does
 //! not grow with the range.
 //!
 //! `table` collects what is known about the candidates without loading them. `window` and `distant` find the blocks with
-//! their other spans, `locate` and `whole` their rows, and `columns` their roots and durations. `selector` evaluates most
-//! traces column by column, and `prefilter` rules out more. `batches` splits the remaining traces into batches that fit
-//! into memory, and `load` reads the columns that the conditions need. `pieces` splits a trace that does not fit.
+//! their other spans, `locate` and `whole` their rows, and `columns` their roots and durations. `selector` evaluates them
+//! column by column, for `groups` and for `prefilter`. `batches` splits the remaining traces into batches that fit into
+//! memory, and `load` reads the columns that the conditions need. `pieces` splits a trace that does not fit.
 
 mod batches;
 mod columns;
 mod condition;
 mod distant;
+mod expression;
 mod forest;
 mod groups;
+mod joined;
 mod load;
 mod locate;
 mod numbered;
-mod parent_join;
 mod pieces;
 mod prefilter;
 mod rows;
@@ -60,19 +61,16 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 
-/// Number of traces evaluated before the first check whether more are needed. Later rounds are larger, because each
-/// round reads the blocks again.
-const FIRST_ROUND_TRACES: usize = 1 << 10;
-
 /// Number of summaries per partial result.
 const SUMMARIES_PER_PART: usize = 1_024;
 
 /// The initial number of candidates to search for, and the factor by which it grows whenever they were too few.
 const INITIAL_CANDIDATES: usize = 256;
-const CANDIDATE_GROWTH_FACTOR: usize = 16;
+const CANDIDATE_GROWTH_FACTOR: usize = 4;
 
-/// Maximum number of candidates that are ranked and held at once. Further candidates are evaluated slice by slice.
-const MAX_RANKED_CANDIDATES: usize = 1 << 12;
+/// Maximum number of ranked candidates, each of which is looked up in the index. Further ones are evaluated slice by
+/// slice.
+const MAX_RANKED_CANDIDATES: usize = 1 << 10;
 
 /// The first slice is small, because a search for the newest traces may end after it.
 const FIRST_SLICE_TRACES: usize = 1 << 14;
@@ -228,40 +226,18 @@ impl PreparedSummaries {
         let found = search::search(query, candidates.limit, self.query.order)?;
         let memory = query.context.scoped();
         memory.reserve(found.len() * search::BYTES_PER_TRACE, "looking for traces")?;
-        let is_done = self.evaluate_ranked(query, found.get(candidates.evaluated_count..).unwrap_or_default(), top)?;
+        let new = found.iter().skip(candidates.evaluated_count);
+        let new = new.take_while(|(rank, _)| !is_below_threshold(*rank, top));
+        let new = FoundTraces::anywhere(&Vec::from_iter(new.map(|(_, id)| *id)));
+        let window = TraceWindow::around(query, query.plan.range);
+        let table = TraceTable::build(query, new, window, self.match_query.table_spec())?;
+        top.add(self.evaluate(query, table)?);
         let is_exhausted = found.len() < candidates.limit;
         // Candidates that have not been found yet rank no higher than the last one.
         let rest_ranks_too_low = found.last().is_some_and(|(rank, _)| is_below_threshold(*rank, top));
         candidates.evaluated_count = found.len();
         candidates.limit = candidates.limit.saturating_mul(CANDIDATE_GROWTH_FACTOR);
-        Ok(is_done || is_exhausted || rest_ranks_too_low)
-    }
-
-    /// Evaluates candidates in rank order. Stops and returns true as soon as no other trace can enter the result.
-    fn evaluate_ranked(
-        &self,
-        query: &Arc<LeafQuery>,
-        mut remaining: &[(u64, TraceId)],
-        top: &mut TopTraces,
-    ) -> Result<bool, StorageError> {
-        let window = TraceWindow::around(query, query.plan.range);
-        let mut round_size = FIRST_ROUND_TRACES;
-        while let Some((best_rank, _)) = remaining.first() {
-            if is_below_threshold(*best_rank, top) {
-                return Ok(true);
-            }
-            let (round, rest) = remaining.split_at(round_size.min(remaining.len()));
-            let traces: Vec<TraceId> = round.iter().map(|(_, id)| *id).collect();
-            let table = TraceTable::build(
-                query,
-                FoundTraces::anywhere(&traces),
-                window,
-                self.match_query.table_spec(),
-            )?;
-            top.add(self.evaluate(query, table)?);
-            (remaining, round_size) = (rest, 4 * round_size);
-        }
-        Ok(false)
+        Ok(is_exhausted || rest_ranks_too_low)
     }
 
     /// Evaluates all candidates that can still enter `top`, slice by slice. Evaluating a trace twice is harmless.

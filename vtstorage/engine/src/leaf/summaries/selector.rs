@@ -1,69 +1,69 @@
-//! Evaluates the stages of a query column by column, for all traces of a source together.
+//! Evaluates the stages of a query column by column, for the traces of a table.
 //!
-//! If the stages test each span by itself, that works for any part of a trace. If they relate spans to each other, it
-//! works for the traces that are [regular](BlockForest) and complete within one block, which most are.
+//! If the stages test each span by itself, each source is evaluated separately. If they relate spans to each other, the
+//! traces are [joined](JoinedSpans) in batches, and span ids are read only for those that can still match.
 
 use super::columns::NeededColumns;
 use super::condition::{SourceTraces, SpanCondition};
-use super::forest::BlockForest;
-use super::locate::{SourceParts, TracePart, visible_rows};
+use super::expression::{ExpressionCompiler, SetEvaluation, SetExpression};
+use super::forest::SpanForest;
+use super::joined::JoinedSpans;
+use super::locate::{SourceParts, rows_where, traces_with, visible_rows};
+use super::slices::SourceSlice;
+use super::table::{MEMORY_PURPOSE, TraceTable};
+use crate::leaf::fanout::map_in_parallel;
+use crate::leaf::fragments::fitting_prefix_len;
 use crate::leaf::query::LeafQuery;
-use crate::leaf::rows::ScanSource;
-use common_model::value::AttrValue;
 use common_plan::contract::QueryError;
-use common_plan::query::eval::ColumnValue;
-use common_plan::query::traces::{
-    RelationMode, SpanRelation, SpanSelector, SpanSetAggregate, SpanSetScalar, SpanSetStage,
-};
-use common_plan::query::{CompareOp, SpanFilter};
-use common_plan::schedule::maybe_yield;
+use common_plan::query::SpanFilter;
+use common_plan::query::traces::SpanSetStage;
+use std::ops::Range;
+use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::rows::{RowSet, RowSource};
 
+/// A batch has at most this many spans. The batches of all threads may take `1 / MEMORY_LIMIT_DIVISOR` of the query's
+/// memory limit.
+const MAX_SPANS_PER_BATCH: usize = 1 << 18;
+const MEMORY_LIMIT_DIVISOR: usize = 4;
+
 /// Selects at least the spans that remain after the stages of a query.
 pub(in crate::leaf) struct ColumnarSelector {
-    root: Selector,
+    expression: SetExpression,
+    conditions: Vec<SpanCondition>,
     /// True if it selects no others.
     pub(in crate::leaf) is_exact: bool,
 }
 
-/// The counterpart of a [`SpanSelector`].
-enum Selector {
-    Spans(SpanCondition),
-    Stages(Vec<Selector>),
-    /// All spans, in the traces whose number of them satisfies a comparison.
-    Count(CompareOp, AttrValue),
-    /// The spans of both sides, in traces that have spans on each side.
-    Both(Box<[Selector; 2]>),
-    Either(Box<[Selector; 2]>),
-    Related(SpanRelation, RelationMode, Box<[Selector; 2]>),
-}
-
-/// The result for one source.
-pub(in crate::leaf) struct SelectedRows {
-    /// The parts that were evaluated.
-    pub(in crate::leaf) parts: Vec<TracePart>,
+/// Some rows that were selected in one source.
+pub(in crate::leaf) struct SelectedRows<'s> {
+    pub(in crate::leaf) source: &'s SourceParts,
+    pub(in crate::leaf) traces: SourceTraces<'s>,
     pub(in crate::leaf) rows: RowSet,
 }
 
 impl ColumnarSelector {
     /// Fails on an invalid regular expression.
-    pub(in crate::leaf) fn new(filter: &SpanFilter, stages: &[SpanSetStage]) -> Result<Self, QueryError> {
-        let mut compiler = SelectorCompiler { is_exact: true };
-        let selectors = vec![compiler.filter(filter)?, compiler.stages(stages)?];
-        Ok(Self {
-            root: Selector::Stages(selectors),
+    pub(in crate::leaf) fn new(filter: &SpanFilter, stages: &[SpanSetStage]) -> Result<Arc<Self>, QueryError> {
+        let mut compiler = ExpressionCompiler {
+            conditions: Vec::new(),
+            is_exact: true,
+        };
+        let stages = vec![compiler.filter(filter)?, compiler.stages(stages)?];
+        Ok(Arc::new(Self {
+            expression: SetExpression::Stages(stages),
+            conditions: compiler.conditions,
             is_exact: compiler.is_exact,
-        })
+        }))
     }
 
     pub(in crate::leaf) fn columns(&self) -> NeededColumns {
-        self.root.columns()
+        NeededColumns::union(self.conditions.iter().map(SpanCondition::columns))
     }
 
     /// True if a span can be dropped because of the other spans of its trace, regardless of the table's columns.
     pub(in crate::leaf) fn relates_spans(&self) -> bool {
-        self.root.relates_spans()
+        self.expression.relates_spans()
     }
 
     /// True if the result depends on nothing but each span by itself, and the root of its trace.
@@ -71,179 +71,177 @@ impl ColumnarSelector {
         self.is_exact && !self.relates_spans() && !self.columns().duration
     }
 
-    /// Evaluates as many parts of a source as possible. `unsplit` are the traces that have no other part. Returns `None`
-    /// if no part was evaluated.
-    pub(in crate::leaf) fn select(
-        &self,
-        query: &LeafQuery,
-        found: &SourceParts,
-        traces: SourceTraces<'_>,
-        unsplit: &RowSet,
-    ) -> Result<Option<SelectedRows>, StorageError> {
-        let mut forest = BlockForest::default();
-        let mut parts = traces.parts.to_vec();
-        if self.relates_spans() {
-            parts.retain(|part| unsplit.contains(part.trace));
-            // This reads whole columns, which is not worth it for a few traces.
-            let is_worthwhile = parts.len() >= query.index.lookups_per_block_scan();
-            let (ScanSource::Block(block), true) = (&found.source, is_worthwhile) else {
-                return Ok(None);
-            };
-            forest = query.read_unrestricted_block(block, |rows| BlockForest::read(rows, parts))?;
-            parts = std::mem::take(&mut forest.regular_traces);
-        }
-        let rows = found.read(query, |source| {
-            let input = visible_rows(source, &parts);
-            let mut evaluation = Evaluation {
-                source,
-                traces: SourceTraces {
-                    parts: &parts,
-                    ..traces
-                },
-                forest: &forest,
-            };
-            evaluation.select(&self.root, input).map(Some)
+    /// Returns the traces of the table that may match.
+    pub(super) fn matching_traces(
+        self: &Arc<Self>,
+        query: &Arc<LeafQuery>,
+        table: &TraceTable,
+    ) -> Result<RowSet, StorageError> {
+        let (mut traces, selected) = self.select(query, table, None, |_, selected| {
+            Ok(traces_with(selected.traces.parts, &selected.rows))
         })?;
-        Ok(rows.map(|rows| SelectedRows { parts, rows }))
+        selected.into_iter().flatten().for_each(|trace| traces.insert(trace));
+        Ok(traces)
     }
-}
 
-impl Selector {
-    fn operands(&self) -> &[Self] {
-        match self {
-            Self::Spans(_) | Self::Count(..) => &[],
-            Self::Stages(stages) => stages,
-            Self::Both(sides) | Self::Either(sides) | Self::Related(_, _, sides) => &**sides,
+    /// Calls `visit` with the selected rows, at least once per source that has any. If there is a `slice`, it skips the
+    /// other sources. Returns the traces that could not be evaluated, and the results in any order.
+    pub(in crate::leaf) fn select<T: Send + 'static>(
+        self: &Arc<Self>,
+        query: &Arc<LeafQuery>,
+        table: &TraceTable,
+        slice: Option<Arc<SourceSlice>>,
+        visit: impl Fn(&LeafQuery, SelectedRows<'_>) -> Result<T, StorageError> + Send + Sync + 'static,
+    ) -> Result<(RowSet, Vec<T>), StorageError> {
+        let mut undecided = table.ambiguous_traces();
+        undecided.intersect(&table.remaining);
+        let table = table.without(&undecided);
+        let selection = Selection {
+            selector: self.clone(),
+            query: query.clone(),
+            table: table.clone(),
+            slice,
+            visit,
+        };
+        if !self.relates_spans() {
+            let results = map_in_parallel(query, table.sources, move |found| selection.of_source(&found))?;
+            return Ok((undecided, results.into_iter().flatten().collect()));
         }
+        let row_counts = table.row_counts();
+        let batches = split_into_batches(&row_counts, max_spans_per_batch(query));
+        let by_batch = map_in_parallel(query, batches, move |traces| {
+            selection.of_batch(&JoinedSpans::new(&selection.table, traces, &row_counts))
+        })?;
+        let (unresolved, results): (Vec<_>, Vec<_>) = by_batch.into_iter().unzip();
+        unresolved
+            .into_iter()
+            .flatten()
+            .for_each(|trace| undecided.insert(trace));
+        Ok((undecided, results.into_iter().flatten().collect()))
     }
+}
 
-    fn columns(&self) -> NeededColumns {
-        match self {
-            Self::Spans(condition) => condition.columns(),
-            _ => NeededColumns::union(self.operands().iter().map(Self::columns)),
+fn max_spans_per_batch(query: &LeafQuery) -> usize {
+    let bytes = query.context.memory_limit() / MEMORY_LIMIT_DIVISOR / query.pool.threads().max(1);
+    MAX_SPANS_PER_BATCH.min(bytes / SpanForest::BYTES_PER_SPAN)
+}
+
+/// Returns ranges of trace numbers. A trace with more than `max_spans` rows is alone in its range.
+fn split_into_batches(row_counts: &[u32], max_spans: usize) -> Vec<Range<u32>> {
+    let mut batches = Vec::new();
+    let mut start = 0;
+    while start < row_counts.len() {
+        let end = start + fitting_prefix_len(row_counts[start..].iter().map(|rows| *rows as usize), max_spans);
+        batches.push(start as u32..end as u32);
+        start = end;
+    }
+    batches
+}
+
+/// The state shared by the threads that evaluate a selector.
+struct Selection<V> {
+    selector: Arc<ColumnarSelector>,
+    query: Arc<LeafQuery>,
+    table: TraceTable,
+    slice: Option<Arc<SourceSlice>>,
+    visit: V,
+}
+
+impl<T, V: Fn(&LeafQuery, SelectedRows<'_>) -> Result<T, StorageError>> Selection<V> {
+    fn of_source(&self, found: &SourceParts) -> Result<Option<T>, StorageError> {
+        if !self.is_visited(found) {
+            return Ok(None);
         }
+        let Some((visible, matches)) = found.read(&self.query, |source| self.match_rows(source, found).map(Some))?
+        else {
+            return Ok(None);
+        };
+        let evaluation = SetEvaluation {
+            matches: &matches,
+            traces: &[],
+            forest: None,
+        };
+        self.visit_rows(found, evaluation.select(&self.selector.expression, visible))
     }
 
-    fn relates_spans(&self) -> bool {
-        matches!(self, Self::Count(..) | Self::Both(_) | Self::Related(..))
-            || self.operands().iter().any(Self::relates_spans)
-    }
-}
-
-/// Compiles selectors in the order of their evaluation.
-struct SelectorCompiler {
-    /// False once a selector may have kept too many spans. The later ones must then keep a span whenever they would for
-    /// any subset of their input.
-    is_exact: bool,
-}
-
-impl SelectorCompiler {
-    fn filter(&mut self, filter: &SpanFilter) -> Result<Selector, QueryError> {
-        let exact = SpanCondition::exact(filter)?;
-        self.is_exact &= exact.is_some();
-        Ok(Selector::Spans(
-            exact.map_or_else(|| SpanCondition::relaxed(filter), Ok)?,
-        ))
-    }
-
-    fn stages(&mut self, stages: &[SpanSetStage]) -> Result<Selector, QueryError> {
-        let mut selectors = Vec::new();
-        let mut is_grouped = false;
-        for stage in stages {
-            match stage {
-                SpanSetStage::GroupBy { .. } => is_grouped = true,
-                SpanSetStage::Merge => is_grouped = false,
-                SpanSetStage::Select(selector) => {
-                    // Selectors see all spans of a trace as one set.
-                    self.is_exact &= !is_grouped || matches!(selector, SpanSelector::Spans(_));
-                    selectors.push(self.selector(selector)?);
-                }
-                SpanSetStage::Where {
-                    left: SpanSetScalar::Aggregate(SpanSetAggregate::Count, _),
-                    op,
-                    right: SpanSetScalar::Value(value),
-                } if self.is_exact && !is_grouped => selectors.push(Selector::Count(*op, value.clone())),
-                SpanSetStage::Where { .. } => self.is_exact = false,
-            }
+    /// Also returns the traces that could not be evaluated.
+    fn of_batch(&self, joined: &JoinedSpans) -> Result<(Vec<u32>, Vec<T>), StorageError> {
+        let memory = self.query.context.scoped();
+        let set_count = 2 * (1 + self.selector.conditions.len());
+        memory.reserve(set_count * joined.count as usize / 8, MEMORY_PURPOSE)?;
+        let (visible, matches) = self.match_spans(joined)?;
+        let mut evaluation = SetEvaluation {
+            matches: &matches,
+            traces: &joined.traces,
+            forest: None,
+        };
+        let possible = evaluation.select(&self.selector.expression, visible.clone());
+        if possible.is_empty() || joined.count as usize > max_spans_per_batch(&self.query) {
+            return Ok((traces_with(&joined.traces, &possible), Vec::new()));
         }
-        Ok(Selector::Stages(selectors))
+
+        memory.reserve(joined.count as usize * SpanForest::BYTES_PER_SPAN, MEMORY_PURPOSE)?;
+        let spans = rows_where(&joined.traces, visible, |trace| possible.contains_any(&trace.rows));
+        let (forest, unresolved) = SpanForest::read(&self.query, joined, &spans)?;
+        let spans = rows_where(&joined.traces, spans, |trace| {
+            unresolved.binary_search(&trace.trace).is_err()
+        });
+        evaluation.forest = Some(&forest);
+        let selected = evaluation.select(&self.selector.expression, spans);
+        let mut results = Vec::new();
+        for source in joined.sources.iter().filter(|source| self.is_visited(&source.found)) {
+            results.extend(self.visit_rows(&source.found, source.rows_of(&selected))?);
+        }
+        Ok((unresolved, results))
     }
 
-    fn selector(&mut self, selector: &SpanSelector) -> Result<Selector, QueryError> {
-        Ok(match selector {
-            SpanSelector::Spans(filter) => self.filter(filter)?,
-            SpanSelector::Stages(stages) => self.stages(stages)?,
-            SpanSelector::Both(sides) => Selector::Both(self.sides(sides)?),
-            SpanSelector::Either(sides) => Selector::Either(self.sides(sides)?),
-            SpanSelector::Related { relation, mode, sides } => {
-                let sides = self.sides(sides)?;
-                self.is_exact &= *relation != SpanRelation::Sibling;
-                if *mode == RelationMode::Unrelated && !self.is_exact {
-                    // Too many related spans would exclude too many, so the left side is ignored.
-                    let [_, right] = *sides;
-                    return Ok(right);
+    /// Returns the spans that are not superseded, and those that satisfy each condition.
+    fn match_spans(&self, joined: &JoinedSpans) -> Result<(RowSet, Vec<RowSet>), StorageError> {
+        let mut visible = RowSet::empty(joined.count);
+        let mut matches = vec![visible.clone(); self.selector.conditions.len()];
+        for joined in &joined.sources {
+            joined.found.read(&self.query, |source| {
+                let (visible_rows, matching_rows) = self.match_rows(source, &joined.found)?;
+                joined.add_spans(&visible_rows, &mut visible);
+                for (rows, spans) in matching_rows.iter().zip(&mut matches) {
+                    joined.add_spans(rows, spans);
                 }
-                Selector::Related(*relation, *mode, sides)
-            }
-        })
+                Ok(())
+            })?;
+        }
+        Ok((visible, matches))
     }
 
-    fn sides(&mut self, (left, right): &(SpanSelector, SpanSelector)) -> Result<Box<[Selector; 2]>, QueryError> {
-        Ok(Box::new([self.selector(left)?, self.selector(right)?]))
-    }
-}
-
-/// The evaluation of a selector for some traces of one source.
-struct Evaluation<'e> {
-    source: &'e mut dyn RowSource,
-    traces: SourceTraces<'e>,
-    forest: &'e BlockForest,
-}
-
-impl Evaluation<'_> {
-    fn select(&mut self, selector: &Selector, input: RowSet) -> Result<RowSet, StorageError> {
-        maybe_yield()?;
-        Ok(match selector {
-            Selector::Spans(condition) => condition.narrow(self.source, self.traces, input)?,
-            Selector::Stages(stages) => stages.iter().try_fold(input, |rows, stage| self.select(stage, rows))?,
-            Selector::Count(op, value) => {
-                let value = ColumnValue::Computed(value.clone());
-                self.traces.rows_where(input.clone(), |part| {
-                    let count = part.rows.clone().filter(|row| input.contains(*row)).count();
-                    op.evaluate(&ColumnValue::Int(count as i128), &value)
-                })
-            }
-            Selector::Either(sides) => {
-                let [mut left, right] = self.select_sides(sides, input)?;
-                left.union(&right);
-                left
-            }
-            Selector::Both(sides) => {
-                let [left, right] = self.select_sides(sides, input)?;
-                let mut either = left.clone();
-                either.union(&right);
-                let has_both = |part: &TracePart| left.contains_any(&part.rows) && right.contains_any(&part.rows);
-                self.traces.rows_where(either, has_both)
-            }
-            Selector::Related(relation, mode, sides) => {
-                let [left, mut right] = self.select_sides(sides, input)?;
-                let mut related = self.forest.related(*relation, &left, &right);
-                match mode {
-                    RelationMode::Related => related,
-                    RelationMode::Unrelated => {
-                        right.subtract(&related);
-                        right
-                    }
-                    RelationMode::Both => {
-                        related.union(&self.forest.related(relation.mirrored(), &right, &left));
-                        related
-                    }
-                }
-            }
-        })
+    /// Like [`Self::match_spans`], for the rows of one source.
+    fn match_rows(
+        &self,
+        source: &mut dyn RowSource,
+        found: &SourceParts,
+    ) -> Result<(RowSet, Vec<RowSet>), StorageError> {
+        let visible = visible_rows(source, &found.parts);
+        let conditions = self.selector.conditions.iter();
+        let matches = conditions.map(|condition| condition.narrow(source, self.traces_of(found), visible.clone()));
+        let matches = matches.collect::<Result<_, _>>()?;
+        Ok((visible, matches))
     }
 
-    fn select_sides(&mut self, [left, right]: &[Selector; 2], input: RowSet) -> Result<[RowSet; 2], StorageError> {
-        Ok([self.select(left, input.clone())?, self.select(right, input)?])
+    fn is_visited(&self, found: &SourceParts) -> bool {
+        self.slice.as_ref().is_none_or(|slice| slice.contains(&found.source))
+    }
+
+    fn visit_rows(&self, source: &SourceParts, rows: RowSet) -> Result<Option<T>, StorageError> {
+        if rows.is_empty() {
+            return Ok(None);
+        }
+        let traces = self.traces_of(source);
+        (self.visit)(&self.query, SelectedRows { source, traces, rows }).map(Some)
+    }
+
+    fn traces_of<'s>(&'s self, found: &'s SourceParts) -> SourceTraces<'s> {
+        SourceTraces {
+            tenant: self.query.tenant(),
+            parts: &found.parts,
+            columns: &self.table.columns,
+        }
     }
 }

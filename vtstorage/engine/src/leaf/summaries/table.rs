@@ -1,13 +1,11 @@
 //! The *trace table* of some traces: where their rows are, and the columns that describe each trace as a whole.
 
 use super::columns::{NeededColumns, TraceColumns};
-use super::condition::SourceTraces;
-use super::locate::{LocatedParts, SourceParts, map_sources, trace_set};
+use super::locate::{LocatedParts, trace_set};
 use super::numbered::{FoundTraces, NumberedTraces};
 use super::whole::locate_traces;
 use super::window::TraceWindow;
 use crate::leaf::query::LeafQuery;
-use crate::leaf::rows::ScanSource;
 use crate::leaf::search::BYTES_PER_TRACE;
 use common_plan::contract::QueryContext;
 use std::sync::Arc;
@@ -85,57 +83,35 @@ impl TraceTable {
         self.restricted_to(&removed.complement())
     }
 
-    pub(in crate::leaf) fn set_of(&self, traces: impl IntoIterator<Item = u32>) -> RowSet {
+    pub(super) fn set_of(&self, traces: impl IntoIterator<Item = u32>) -> RowSet {
         trace_set(self.traces.len(), traces)
     }
 
     /// Returns the traces whose columns are unknown, because several of their spans have no parent. Only the span order
     /// of the whole trace determines which one is the root.
-    pub(in crate::leaf) fn ambiguous_traces(&self) -> RowSet {
+    pub(super) fn ambiguous_traces(&self) -> RowSet {
         self.set_of(self.columns.ambiguous_traces())
     }
 
-    /// Returns the traces with at least this many rows, including superseded ones.
-    pub(super) fn traces_with_rows(&self, min_rows: usize) -> RowSet {
+    /// Returns the number of rows of each trace, including superseded ones. It is 0 for those that were removed.
+    pub(super) fn row_counts(&self) -> Vec<u32> {
         let mut counts = vec![0; self.traces.ids.len()];
         for part in self.sources.iter().flat_map(|found| &found.parts) {
-            counts[part.trace as usize] += part.rows.len();
+            counts[part.trace as usize] += part.rows.len() as u32;
         }
-        let enough = (0..).zip(counts).filter(|(_, rows)| *rows >= min_rows);
-        self.set_of(enough.map(|(trace, _)| trace))
+        counts
     }
 
-    /// Returns the traces that have only one part, which is in a block.
-    pub(in crate::leaf) fn unsplit_traces(&self) -> RowSet {
+    /// Returns the remaining traces that have several parts.
+    pub(in crate::leaf) fn split_traces(&self) -> RowSet {
         let mut seen = self.set_of([]);
         let mut split = self.set_of([]);
-        for found in &self.sources {
-            let is_head = matches!(found.source, ScanSource::Head(_));
-            for part in &found.parts {
-                if is_head || seen.contains(part.trace) {
-                    split.insert(part.trace);
-                }
-                seen.insert(part.trace);
+        for part in self.sources.iter().flat_map(|found| &found.parts) {
+            if seen.contains(part.trace) {
+                split.insert(part.trace);
             }
+            seen.insert(part.trace);
         }
-        seen.subtract(&split);
-        seen
-    }
-
-    /// Calls `work` for each source in parallel, and returns the results in the order of the sources.
-    pub(in crate::leaf) fn map_sources<T: Send + 'static>(
-        &self,
-        query: &Arc<LeafQuery>,
-        work: impl Fn(&LeafQuery, &SourceParts, SourceTraces<'_>) -> Result<T, StorageError> + Send + Sync + 'static,
-    ) -> Result<Vec<T>, StorageError> {
-        let columns = self.columns.clone();
-        map_sources(query, &self.sources, move |query, found| {
-            let traces = SourceTraces {
-                tenant: query.tenant(),
-                parts: &found.parts,
-                columns: &columns,
-            };
-            work(query, found, traces)
-        })
+        split
     }
 }

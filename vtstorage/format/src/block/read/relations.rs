@@ -79,12 +79,13 @@ pub(super) fn tenant_traces(
     let mut ends = Vec::with_capacity(range.len());
     pages.read_ints(&trace.rows_end, range, &mut ends)?;
     let mut start = tenant.first_row;
-    let with_rows = |(id, end): (&[u8; 16], u64)| {
+    let mut traces = Vec::with_capacity(ends.len());
+    for (id, end) in ids.as_chunks::<16>().0.iter().zip(ends) {
         let rows = block.header.columns.spans.checked_rows(start..end as u32)?;
         start = rows.end;
-        Ok((TraceId(*id), rows))
-    };
-    ids.as_chunks::<16>().0.iter().zip(ends).map(with_rows).collect()
+        traces.push((TraceId(*id), rows));
+    }
+    Ok(traces)
 }
 
 /// Returns the range of trace indexes that contains the trace of `row`, based on the hash range offsets in the header.

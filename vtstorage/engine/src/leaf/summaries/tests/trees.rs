@@ -1,12 +1,12 @@
-//! Compares the columnar evaluation with the reference on traces that are mostly well-formed trees. The spans of other
-//! tests share their ids so often that few of their traces are evaluated that way.
+//! Compares the columnar evaluation with the reference on traces that are mostly well-formed trees. In other tests,
+//! most parents are missing, and few conditions match.
 
 use super::roots::{self, canonical_string, expected, grouped};
 use super::slices::named;
 use crate::leaf::testing::NOON;
-use crate::leaf::tests::{SpanLayout, plan, run_plan, view};
+use crate::leaf::tests::{SpanLayout, distinct, plan, run_plan, view};
 use common_model::ids::{SpanId, TraceId};
-use common_model::span::Span;
+use common_model::span::{Span, SpanKind};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryContext;
 use common_plan::query::traces::{
@@ -19,7 +19,7 @@ use proptest::sample::select;
 
 const NAMES: [&str; 3] = ["a", "ab", "shop"];
 
-/// Generates traces whose spans are consecutive. A few have a cycle, a missing parent or a second root.
+/// Generates traces whose spans are consecutive. A few have a cycle, a missing parent, a second root or a shared id.
 fn trees() -> impl Strategy<Value = Vec<Span>> {
     let span = (select(&NAMES[..]), 0..100u8, 0..20u64, 0..20u64);
     vec(vec(span, 1..8), 1..20).prop_map(|traces| {
@@ -32,7 +32,8 @@ fn trees() -> impl Strategy<Value = Vec<Span>> {
                 };
                 Span {
                     trace_id: TraceId([trace; 16]),
-                    span_id: SpanId([id; 8]),
+                    span_id: SpanId([if choice < 95 { id } else { 2 }; 8]),
+                    kind: [SpanKind::CLIENT, SpanKind::SERVER][usize::from(choice % 2)],
                     parent_span_id: (parent > 0).then_some(SpanId([parent; 8])),
                     name: name.into(),
                     start: UnixNanos(NOON + start),
@@ -41,7 +42,7 @@ fn trees() -> impl Strategy<Value = Vec<Span>> {
                 }
             })
         });
-        spans.collect()
+        distinct(spans.collect())
     })
 }
 
@@ -112,10 +113,10 @@ proptest! {
 
     #[test]
     fn conditions_on_trees_match_the_reference(
-        spans in trees(), heads in 0..2usize, blocks in 1..4usize,
+        spans in trees(), heads in 0..2usize, blocks in 1..4usize, consecutive: bool,
         queries in vec((condition(), vec(stage(selector()), 0..4), vec(roots::key(), 0..2), 0..10u64), 8),
     ) {
-        let view = view(&spans, SpanLayout { heads, blocks, consecutive: true, max_columns: 1_024 });
+        let view = view(&spans, SpanLayout { heads, blocks, consecutive, max_columns: 1_024 });
         for (filter, stages, by, first_start) in queries {
             let range = TimeRange::new(UnixNanos(NOON + first_start), UnixNanos(NOON + 15));
             let search = SummariesQuery::new(20, TraceOrder::Newest, 3, Vec::new());
