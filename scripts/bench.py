@@ -14,7 +14,7 @@ import traceback
 from collections.abc import Callable
 from pathlib import Path
 
-from benchmarks import availability, ingestion, latency, memory, nodes, ranges, repair, report
+from benchmarks import availability, ingestion, latency, memory, nodes, ranges, repair, report, volume
 from benchmarks.clients import BenchmarkError
 from benchmarks.run import Run
 
@@ -24,6 +24,7 @@ BENCHMARKS: dict[str, Callable[[Run], None]] = {
     "latency": latency.measure,
     "ratios": latency.measure_ratios,
     "ranges": ranges.measure,
+    "volume": volume.measure,
     "nodes": nodes.measure,
     "memory": memory.measure,
     "soak": memory.measure_soak,

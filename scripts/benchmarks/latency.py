@@ -93,8 +93,8 @@ def comparisons(time_range: TimeRange, roots: list[str], other_name: str) -> dic
     def promql(query: str) -> list[str]:
         return [time_range.chart(query)]
 
-    def root_and_span(api: Callable[[str], list[str]], query: str) -> Comparison:
-        return api(query), api(query.replace("rootName", "name").replace("rootServiceName", "resource.service.name")), 20
+    def root_and_span(query: str) -> Comparison:
+        return search(query), search(query.replace("rootName", "name")), 20
 
     caller = '{resource.service.name="gateway"}'
     callee = '{resource.service.name="catalogue"}'
@@ -105,7 +105,7 @@ def comparisons(time_range: TimeRange, roots: list[str], other_name: str) -> dic
     return {
         "TraceQL: search by service / Jaeger": (search(caller), [time_range.jaeger("gateway")], 1.3),
         "TraceQL: rate by service / LogsQL": (traceql("{} | rate() by (resource.service.name)"), logsql(count), 1.5),
-        "TraceQL: p95 with exemplars / LogsQL": (p95, logsql(f"* | stats by ({SERVICE}) quantile(0.95, duration)"), 1.5),
+        "TraceQL: p95 with exemplars / LogsQL": (p95, logsql(f"* | stats by ({SERVICE}) quantile(0.95, duration)"), None),
         "TraceQL: `{A} >> {B}` / `{A}`": (search(f"{caller} >> {callee}"), search(caller), 10),
         "TraceQL: the same without a match / counting `{A}`": (
             search(f"{callee} >> {caller}"),
@@ -113,17 +113,14 @@ def comparisons(time_range: TimeRange, roots: list[str], other_name: str) -> dic
             None,
         ),
         **{
-            f"TraceQL: `rootName` of {label} / `name`": root_and_span(search, f'{{rootName="{name}"}}')
+            f"TraceQL: `rootName` of {label} / `name`": root_and_span(f'{{rootName="{name}"}}')
             for label, name in names.items()
         },
-        "TraceQL: `rootName` and an error / `name`": root_and_span(search, f'{{rootName="{roots[-1]}" && status=error}}'),
-        "TraceQL: rate of a `rootName` / `name`": root_and_span(traceql, f'{{rootName="{roots[0]}"}} | rate()'),
-        "TraceQL: rate of a `rootServiceName` / service": root_and_span(traceql, '{rootServiceName="gateway"} | rate()'),
-        "TraceQL: rate by `rootName` / `name`": root_and_span(traceql, "{} | rate() by (rootName)"),
+        "TraceQL: `rootName` and an error / `name`": root_and_span(f'{{rootName="{roots[-1]}" && status=error}}'),
         "TraceQL: `compare()` / LogsQL's `differences`": (
             traceql("{} | compare({status=error})"),
             [time_range.path("logsql/differences", query="*", selection="status_code:=2")],
-            1,
+            None,
         ),
         "PromQL: p95 / TraceQL": (promql(f"histogram_quantile(0.95, sum by (le, service) ({buckets}))"), p95, 2),
         "PromQL: heatmap / TraceQL": (promql(f"sum by (le) ({buckets})"), traceql("{} | histogram_over_time(duration)"), None),

@@ -16,7 +16,7 @@ STANDARD_RATE = 11_600
 STANDARD_SPANS = 5_000_000
 WHOLE_TRACES = ("--flush-delay=0", "--batch=1000")
 MERGES = ("vt_active_merges", "vt_pending_merges")
-DERIVED_DATA = ("vt_rollup_pending_blocks", "vt_group_filter_pending_blocks")
+DERIVED_DATA = ("vt_rollup_pending_blocks", "vt_group_filter_pending_blocks", "vt_trace_join_pending_blocks")
 # The longest pause between two rounds of the rollup job.
 ROLLUP_PAUSE_SECONDS = 60
 # The default of --rollups.minSpans.

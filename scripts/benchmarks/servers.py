@@ -14,6 +14,7 @@ from typing import Any
 from .clients import BenchmarkError, request
 
 ROLLUP_THREAD = "vt-rollup"
+JOIN_THREAD = "vt-join"
 # The binaries would parse these variables as flags.
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("VT_", "VTCTL_"))}
 

@@ -21,7 +21,7 @@ use super::queue_waits::{late_consumer_filter, read_queue_waits};
 use super::reader::{AnalysisReader, TraceSearchHit, count, group_number, id_filter};
 use super::root_cause::find_root_causes;
 use super::silence::find_silence;
-use super::span_sample::{SpanSample, SpanVolume};
+use super::span_sample::{SpanSample, SpanVolume, count_stored_spans};
 use super::subgroups::{pilot_window, read_subgroup_series};
 use super::summary::summarize;
 use super::time_series::OperationSeries;
@@ -53,7 +53,7 @@ const TRACES_PER_CANDIDATE: usize = 10;
 const TRACES_PER_SERVICE: usize = 3;
 pub(super) const MAX_SPANS_PER_TRACE: u64 = 5_000;
 pub(super) const MAX_LOADED_SPANS: usize = 50_000;
-/// The checks that rollups cannot answer read a [`SpanSample`] of about this many spans, from windows of this size.
+/// The checks that rollups cannot answer read about this many spans for a [`SpanSample`], from windows of this size.
 const MAX_SAMPLED_SPANS: f64 = 500_000.0;
 const MAX_WINDOW_SPANS: f64 = 100_000.0;
 /// Notifications are evaluated all day, so they read smaller windows, and run all checks only up to this many spans.
@@ -120,9 +120,10 @@ fn detect_with_sample(
     can_sample_traces: bool,
 ) -> Result<AnomalyReport, QueryError> {
     let minutes = TimeSteps::recent(report_range);
-    let all_series = read_operations(reader, minutes)?;
-    let volume = SpanVolume::read(reader, minutes, &all_series)?;
-    if depth == DetectionDepth::Notification && volume.total() <= MAX_FULL_NOTIFICATION_SPANS {
+    let stored = BackgroundRead::new(reader, |reader| count_stored_spans(reader, minutes));
+    let all_series = read_operations(&stored.alongside(reader), minutes)?;
+    let volume = SpanVolume::read(reader, minutes, &all_series, stored.finish()?)?;
+    if depth == DetectionDepth::Notification && volume.stored_spans() <= MAX_FULL_NOTIFICATION_SPANS {
         depth = DetectionDepth::Full;
     }
     let sample = if can_sample_traces && depth != DetectionDepth::Notification {

@@ -40,7 +40,7 @@ pub(super) fn environment_filter(name: &str) -> SpanFilter {
     }
 }
 
-pub(super) fn is_environment_column(column: &Column) -> bool {
+fn is_environment_column(column: &Column) -> bool {
     ENVIRONMENT_KEYS.map(Column::resource).contains(column)
 }
 

@@ -3,14 +3,13 @@
 
 use super::SpanOperation;
 use super::concurrent_reads::read_each;
-use super::environment::is_environment_column;
 use super::reader::{AnalysisReader, count, failed, field_function, group_number};
 use super::time_series::{HistogramCell, OperationSeries, bucket_power};
 use super::time_steps::TimeSteps;
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::states::StateList;
-use common_plan::query::{AggregateGroups, Column, FunctionKind, SpanField, SpanFilter};
+use common_plan::query::{AggregateGroups, FunctionKind, SpanField, SpanFilter};
 use common_plan::schedule::maybe_yield;
 use std::collections::BTreeMap;
 
@@ -19,15 +18,12 @@ const STEPS_PER_QUERY: usize = 30;
 
 type CellsByOperation = BTreeMap<SpanOperation, Vec<HistogramCell>>;
 
-/// Returns the time series of each operation, sorted by operation. Returns `None` if the reader's filter makes storage
-/// read spans, for which `scan_operations` is cheaper, or if the sketches exceed the memory limit.
+/// Returns the time series of each operation, sorted by operation. Returns `None` if the sketches exceed the memory
+/// limit.
 pub(super) fn read_operation_sketches(
     reader: &AnalysisReader<'_>,
     steps: TimeSteps,
 ) -> Result<Option<Vec<OperationSeries>>, QueryError> {
-    if !is_answered_by_rollups(&reader.filter) {
-        return Ok(None);
-    }
     let first_steps = (0..steps.count()).step_by(STEPS_PER_QUERY);
     let ranges = Vec::from_iter(first_steps.map(|first| steps.range(&(first..first + STEPS_PER_QUERY))));
     let parts = match read_each(reader, &ranges, |reader, range| read_range(reader, steps, *range)) {
@@ -59,27 +55,20 @@ fn read_range(reader: &AnalysisReader<'_>, steps: TimeSteps, range: TimeRange) -
     Ok(operations)
 }
 
-/// True if the filter selects only by operation, environment, or whether a span is a root.
-fn is_answered_by_rollups(filter: &SpanFilter) -> bool {
-    let keys = SpanOperation::group_keys();
-    let mut are_keys = true;
-    filter.for_each_column(&mut |column| {
-        are_keys &= is_environment_column(column)
-            || *column == Column::Field(SpanField::ParentSpanId)
-            || keys.iter().any(|key| key.column == *column)
-    });
-    are_keys
-}
-
 fn read_cells(groups: &AggregateGroups, group: usize, step: usize) -> Result<Vec<HistogramCell>, QueryError> {
     let Some(StateList::Quantile(sketches)) = groups.states(0) else {
         return Err(QueryError::unexpected());
     };
     let durations = sketches.get(group).ok_or_else(QueryError::unexpected)?;
     let mut cells: Vec<HistogramCell> = Vec::new();
+    // Most numbers are in the same bucket as the one before.
+    let (mut power, mut bucket) = (0, 0.0..=0.0);
     for (nanos, spans) in durations.numbers().filter(|(_, spans)| *spans > 0) {
         let spans = spans as f64;
-        let power = bucket_power(nanos);
+        if !bucket.contains(&nanos) {
+            power = bucket_power(nanos);
+            bucket = nanos..=f64::from(power).exp2();
+        }
         match cells.iter_mut().rfind(|cell| cell.power == power) {
             Some(cell) => {
                 cell.count += spans;

@@ -2,10 +2,13 @@
 //! windows of time. They get rarer with their age: the last minutes are seen in detail, and older data still provides a
 //! baseline. Even a short window touches several blocks, so a sample may also keep only some traces, which are a small
 //! part of each block.
+//!
+//! A plan pays for the rows of every block that it opens, whether or not they match. So the size of a window is that of
+//! all *stored* spans of the tenant, and the cost depends on neither the span rate nor the filter.
 
 use super::detector::AnomalyCandidate;
 use super::impact::RECENT_NANOS;
-use super::reader::{AnalysisReader, starts_in};
+use super::reader::{AnalysisReader, count, group_number, starts_in};
 use super::time_series::{OperationSeries, spans_per_step};
 use super::time_steps::{NANOS_PER_MINUTE, TimeSteps};
 use common_model::ids::TraceId;
@@ -14,15 +17,23 @@ use common_plan::contract::QueryError;
 use common_plan::query::SpanFilter;
 use common_plan::query::trace_sample::{self, HASH_RANGES};
 
-/// A period is as long as its age divided by this.
-const AGE_PER_PERIOD_LENGTH: u64 = 6;
+/// A period is as long as its age divided by the first of these. If its window would have only a part of it, the second
+/// applies, because each such window costs several blocks.
+const AGE_PER_PERIOD_LENGTH: [u64; 2] = [6, 3];
+/// The blocks at both ends of a window also have about this many spans outside of it.
+const SPANS_AROUND_WINDOW: f64 = 130_000.0;
+/// A sample is not thinned to fewer matching spans than this.
+const MIN_THINNED_SPANS: f64 = 10_000.0;
 /// The mean weight is read from windows with this many weighted spans.
 const MAX_WEIGHED_SPANS: f64 = 20_000.0;
 
-/// The number of stored spans per minute.
+/// The number of spans per minute.
 pub(super) struct SpanVolume {
     pub(super) minutes: TimeSteps,
-    spans: Vec<f64>,
+    /// Those that match the reader's filter
+    matching: Vec<f64>,
+    /// Those of the whole tenant. Minutes without a matching span count as empty, because storage can skip them
+    stored: Vec<f64>,
     pub(super) mean_weight: f64,
 }
 
@@ -30,9 +41,27 @@ pub(super) struct SpanVolume {
 #[derive(Clone, Copy)]
 pub(super) struct TimeWindow {
     pub(super) range: TimeRange,
+    /// The number of matching spans
     pub(super) spans: f64,
-    /// The fraction of the period's spans that it has
+    stored_spans: f64,
+    /// The fraction of the period's matching spans that it has
     pub(super) fraction: f64,
+}
+
+impl TimeWindow {
+    pub(super) fn is_whole_period(&self) -> bool {
+        self.fraction >= 1.0
+    }
+
+    /// Returns the number of spans in its blocks.
+    fn spans_read(&self) -> f64 {
+        self.stored_spans
+            + if self.is_whole_period() {
+                0.0
+            } else {
+                SPANS_AROUND_WINDOW
+            }
+    }
 }
 
 /// The spans of some traces in some windows of time.
@@ -69,30 +98,62 @@ impl TraceShare {
     }
 }
 
+/// Counts the spans of the whole tenant in each of `minutes`. Returns `None` if the reader has no filter.
+pub(super) fn count_stored_spans(
+    reader: &AnalysisReader<'_>,
+    minutes: TimeSteps,
+) -> Result<Option<Vec<f64>>, QueryError> {
+    if reader.filter == SpanFilter::All {
+        return Ok(None);
+    }
+    let by = vec![minutes.group_key()];
+    let groups = (reader.unfiltered()).aggregate(minutes.full_range(), SpanFilter::All, by, vec![count(None)])?;
+    let mut counts = vec![0.0; minutes.count()];
+    for group in 0..groups.len() {
+        if let Some(spans) = counts.get_mut(minutes.index_of_key(groups.key(group).next())) {
+            *spans += group_number(&groups, 0, group);
+        }
+    }
+    Ok(Some(counts))
+}
+
 impl SpanVolume {
-    /// Returns the volume of the spans in `all_series`, whose steps are `minutes`.
+    /// Returns the volume of the spans in `all_series`, whose steps are `minutes`. See [`count_stored_spans`] for `stored`.
     pub(super) fn read(
         reader: &AnalysisReader<'_>,
         minutes: TimeSteps,
         all_series: &[OperationSeries],
+        stored: Option<Vec<f64>>,
     ) -> Result<Self, QueryError> {
-        let mut volume = Self {
-            minutes,
-            spans: spans_per_step(all_series, minutes),
-            mean_weight: 1.0,
-        };
+        let matching = spans_per_step(all_series, minutes);
+        let mut volume = Self::new(minutes, stored.unwrap_or_else(|| matching.clone()), matching);
         // The series count weighted spans. Reading all weights would cost what the sample is meant to save.
         let sample = volume.sample(MAX_WEIGHED_SPANS);
         volume.mean_weight = reader.mean_weight(minutes.full_range(), sample.filter())?;
-        volume.spans.iter_mut().for_each(|spans| *spans /= volume.mean_weight);
+        let counts = volume.matching.iter_mut().chain(&mut volume.stored);
+        counts.for_each(|spans| *spans /= volume.mean_weight);
         Ok(volume)
     }
 
-    pub(super) fn total(&self) -> f64 {
-        self.spans.iter().sum()
+    fn new(minutes: TimeSteps, mut stored: Vec<f64>, matching: Vec<f64>) -> Self {
+        for (stored, matching) in stored.iter_mut().zip(&matching) {
+            // The two were counted at slightly different times.
+            *stored = if *matching > 0.0 { stored.max(*matching) } else { 0.0 };
+        }
+        Self {
+            minutes,
+            matching,
+            stored,
+            mean_weight: 1.0,
+        }
     }
 
-    /// Returns a sample with a window in each of the last minutes, and about 30 windows in all.
+    /// Returns the number of spans that storage would read without a sample.
+    pub(super) fn stored_spans(&self) -> f64 {
+        self.stored.iter().sum()
+    }
+
+    /// Returns a sample with a window in each of the last minutes, and at most about 30 windows in all.
     pub(super) fn sample(&self, max_window_spans: f64) -> SpanSample {
         SpanSample {
             windows: self.windows(NANOS_PER_MINUTE, max_window_spans),
@@ -100,50 +161,62 @@ impl SpanVolume {
         }
     }
 
-    /// Divides the time into periods of at least `min_nanos`. Returns a window with at most about `max_spans` spans at
-    /// the end of each period that has any, newest first.
+    /// Divides the time into periods of at least `min_nanos`. Returns a window with at most about `max_spans` stored
+    /// spans at the end of each period that has any, newest first.
     pub(super) fn windows(&self, min_nanos: u64, max_spans: f64) -> Vec<TimeWindow> {
-        let periods = periods(self.minutes.full_range(), min_nanos);
-        periods.filter_map(|period| self.window_in(period, max_spans)).collect()
+        let range = self.minutes.full_range();
+        let mut windows = Vec::new();
+        let mut next_end = Some(range.end);
+        while let Some(end) = next_end {
+            let [short, long] = AGE_PER_PERIOD_LENGTH.map(|divisor| {
+                let length = (range.end.0.saturating_sub(end.0) / divisor).max(min_nanos);
+                TimeRange::new(UnixNanos(end.0.saturating_sub(length - 1)).max(range.start), end)
+            });
+            let fits = (self.window_in(short, max_spans)).is_none_or(|window| window.is_whole_period());
+            let period = if fits { short } else { long };
+            windows.extend(self.window_in(period, max_spans));
+            next_end = (period.start > range.start).then(|| UnixNanos(period.start.0 - 1));
+        }
+        windows
     }
 
     fn window_in(&self, period: TimeRange, max_spans: f64) -> Option<TimeWindow> {
         let length = |range: TimeRange| (range.end.0.saturating_sub(range.start.0) + 1) as f64;
-        let mut window = period;
-        let mut total = 0.0;
+        let mut range = period;
+        let mut spans = 0.0;
+        let mut period_spans = 0.0;
+        let mut period_stored = 0.0;
         for index in (self.minutes.index_of(period.start)..=self.minutes.index_of(period.end)).rev() {
             let minute = self.minutes.range(&(index..index + 1));
             let part = TimeRange::new(minute.start.max(period.start), minute.end.min(period.end));
-            let spans_per_nano = self.spans.get(index)? / length(minute);
-            let missing = max_spans - total;
-            total += spans_per_nano * length(part);
-            if missing > 0.0 && total >= max_spans {
-                window.start = UnixNanos(part.end.0.saturating_sub((missing / spans_per_nano) as u64)).max(part.start);
+            let matching = self.matching.get(index)? * length(part) / length(minute);
+            let stored = self.stored.get(index)? * length(part) / length(minute);
+            let missing = max_spans - period_stored;
+            if missing >= stored {
+                spans += matching;
+            } else if missing >= 0.0 {
+                spans += matching * missing / stored;
+                let nanos = (length(part) * missing / stored) as u64;
+                range.start = UnixNanos(part.end.0.saturating_sub(nanos)).max(part.start);
             }
+            period_spans += matching;
+            period_stored += stored;
         }
-        (total > 0.0).then_some(TimeWindow {
-            range: window,
-            spans: total.min(max_spans),
-            fraction: (max_spans / total).min(1.0),
+        (period_spans > 0.0).then(|| TimeWindow {
+            range,
+            spans,
+            stored_spans: period_stored.min(max_spans),
+            fraction: spans / period_spans,
         })
     }
 }
 
-/// Divides the range into periods, newest first.
-fn periods(range: TimeRange, min_nanos: u64) -> impl Iterator<Item = TimeRange> {
-    let ending_at = move |end: UnixNanos| {
-        let length = (range.end.0.saturating_sub(end.0) / AGE_PER_PERIOD_LENGTH).max(min_nanos);
-        TimeRange::new(UnixNanos(end.0.saturating_sub(length - 1)).max(range.start), end)
-    };
-    std::iter::successors(Some(ending_at(range.end)), move |later: &TimeRange| {
-        (later.start > range.start).then(|| ending_at(UnixNanos(later.start.0 - 1)))
-    })
-}
-
 impl SpanSample {
-    /// Keeps only as many traces as have about `max_spans` spans.
+    /// Keeps only so many traces that storage reads about `max_spans` spans.
     pub(super) fn thin(self, max_spans: f64) -> Self {
-        let traces = TraceShare::to_reduce(self.windows.iter().map(|window| window.spans).sum(), max_spans);
+        let read = self.windows.iter().map(TimeWindow::spans_read).sum();
+        let matching = self.windows.iter().map(|window| window.spans).sum();
+        let traces = TraceShare::to_reduce(read, max_spans).max(TraceShare::to_reduce(matching, MIN_THINNED_SPANS));
         Self { traces, ..self }
     }
 
@@ -153,7 +226,7 @@ impl SpanSample {
     }
 
     fn has_all_times(&self) -> bool {
-        self.windows.iter().all(|window| window.fraction >= 1.0)
+        self.windows.iter().all(TimeWindow::is_whole_period)
     }
 
     pub(super) fn filter(&self) -> SpanFilter {
@@ -214,23 +287,35 @@ mod tests {
 
     fn volume(spans: &[f64]) -> SpanVolume {
         let range = TimeRange::new(UnixNanos(0), UnixNanos(spans.len() as u64 * NANOS_PER_MINUTE - 1));
-        SpanVolume {
-            mean_weight: 1.0,
-            minutes: TimeSteps::new(range, NANOS_PER_MINUTE),
-            spans: spans.to_vec(),
-        }
+        SpanVolume::new(TimeSteps::new(range, NANOS_PER_MINUTE), spans.to_vec(), spans.to_vec())
     }
 
     #[test]
     fn few_periods_cover_three_hours_without_gaps() {
-        let range = volume(&[0.0; 180]).minutes.full_range();
-        let periods: Vec<TimeRange> = periods(range, NANOS_PER_MINUTE / 3).collect();
+        let volume = volume(&[1.0; 180]);
+        let range = volume.minutes.full_range();
+        let windows = volume.windows(NANOS_PER_MINUTE / 3, f64::INFINITY);
+        let periods: Vec<TimeRange> = windows.iter().map(|window| window.range).collect();
         assert!(periods.len() < 40, "{}", periods.len());
         assert!(periods.windows(2).all(|pair| pair[1].end.0 + 1 == pair[0].start.0));
         assert_eq!(
             (periods.last().unwrap().start, periods[0].end),
             (range.start, range.end)
         );
+    }
+
+    #[test]
+    fn a_small_service_of_a_busy_tenant_gets_the_same_windows_and_more_traces() {
+        let all = volume(&[700_000.0; 180]);
+        let small = SpanVolume::new(all.minutes, all.stored.clone(), vec![3_500.0; 180]);
+        let [all, small] = [all, small].map(|volume| volume.sample(100_000.0).thin(500_000.0));
+        let ranges = |sample: &SpanSample| Vec::from_iter(sample.windows.iter().map(|window| window.range));
+        assert_eq!(ranges(&small), ranges(&all));
+        assert!(all.windows.len() < 20, "{}", all.windows.len());
+        assert!(all.traces <= TraceShare(HASH_RANGES / 8));
+        assert_eq!(small.traces, TraceShare::ALL);
+        let represented = small.windows.iter().map(|window| window.spans / window.fraction);
+        assert_eq!(represented.sum::<f64>().round(), 3_500.0 * 180.0);
     }
 
     #[test]

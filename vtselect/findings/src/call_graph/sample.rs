@@ -16,6 +16,8 @@ use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const MAX_SAMPLE_SPANS: f64 = 75_000.0;
+/// A busy tenant has fewer periods, so that each gets as many spans from this.
+const MAX_BUSY_SAMPLE_SPANS: f64 = 45_000.0;
 /// Looking up a trace costs about as much as reading this many spans.
 const MIN_TRACE_COST: f64 = 20.0;
 const MAX_SPANS_PER_TRACE: f64 = 3_000.0;
@@ -77,24 +79,35 @@ pub(super) fn select_traces(reader: &AnalysisReader<'_>, volume: &SpanVolume) ->
         traces.retain(|trace| seen.insert(trace.id));
     }
     thin_to_equal_weights(&mut listed);
+    let is_busy = 2 * windows.iter().filter(|window| window.is_whole_period()).count() < windows.len();
+    let max_spans = if is_busy {
+        MAX_BUSY_SAMPLE_SPANS
+    } else {
+        MAX_SAMPLE_SPANS
+    };
     // The first limit only bounds the query that counts all spans of the traces.
-    limit_spans(&mut listed);
+    limit_spans(&mut listed, max_spans);
     // All listed traces match this filter. It spares storage the other rows of each block.
     let shares = listed.iter().flatten().map(|trace| TraceShare::including(trace.id));
-    let is_sampled = windows.iter().any(|window| window.spans > MAX_LISTED_SPANS);
-    let filter = shares.max().filter(|_| is_sampled).unwrap_or(TraceShare::ALL).filter();
+    let has_sample = windows.iter().any(is_sampled);
+    let filter = shares.max().filter(|_| has_sample).unwrap_or(TraceShare::ALL).filter();
     let reader = AnalysisReader { filter, ..*reader };
     let range = TimeRange::new(
         range.start.saturating_sub(TRACE_MARGIN),
         range.end.saturating_add(TRACE_MARGIN),
     );
     count_all_spans(&reader, range, &mut listed)?;
-    limit_spans(&mut listed);
+    limit_spans(&mut listed, max_spans);
     Ok(TraceSelection {
         range,
         filter: reader.filter,
         periods: listed,
     })
+}
+
+/// True if the blocks of a window have far more traces than are read.
+fn is_sampled(window: &TimeWindow) -> bool {
+    window.spans > MAX_LISTED_SPANS || !window.is_whole_period()
 }
 
 /// Lists a share of the traces in a window, in a pseudorandom order.
@@ -123,7 +136,7 @@ fn list_traces(reader: &AnalysisReader<'_>, window: &TimeWindow) -> Result<Vec<L
     let mut traces: Vec<ListedTrace> = traces.collect();
     // If only some spans of a trace record a sampling rate, the heaviest entry comes first and is kept.
     traces.sort_by(|a, b| (a.hash().cmp(&b.hash())).then(b.stored_weight.total_cmp(&a.stored_weight)));
-    if share != TraceShare::ALL {
+    if is_sampled(window) {
         // Only the first traces are kept. In this order they are in the fewest pages.
         traces.sort_by_key(|trace| TraceShare::including(trace.id));
     }
@@ -146,11 +159,10 @@ fn thin_to_equal_weights(periods: &mut [Vec<ListedTrace>]) {
     }
 }
 
-/// Shortens the lists until they fit into the sample. What a small period leaves of its share goes to the others.
-fn limit_spans(periods: &mut [Vec<ListedTrace>]) {
+/// Shortens the lists until they fit into `budget`. What a small period leaves of its share goes to the others.
+fn limit_spans(periods: &mut [Vec<ListedTrace>], mut budget: f64) {
     let total_cost = |traces: &[ListedTrace]| traces.iter().map(ListedTrace::cost).sum::<f64>();
     periods.sort_by_cached_key(|traces| total_cost(traces) as u64);
-    let mut budget = MAX_SAMPLE_SPANS;
     let period_count = periods.len();
     for (index, traces) in periods.iter_mut().enumerate() {
         traces.retain(|trace| trace.spans <= MAX_SPANS_PER_TRACE);
@@ -221,7 +233,7 @@ mod tests {
             Vec::from_iter((0..traces).map(trace))
         };
         let mut periods = [period(6_500), period(100)];
-        limit_spans(&mut periods);
+        limit_spans(&mut periods, MAX_SAMPLE_SPANS);
         let summary = periods.map(|traces| (traces.len(), traces.iter().map(|trace| trace.weight).sum::<f64>()));
         assert_eq!(summary, [(100, 100.0), (650, 6_500.0)]);
     }

@@ -98,6 +98,15 @@ impl TraceIndex for TieredTraceIndex {
             .max(self.cold.lookups_per_block_scan())
     }
 
+    fn lookups_per_block_scan_on(&self, day: Date) -> usize {
+        let index = if day < self.first_local_day {
+            &self.cold
+        } else {
+            &self.local
+        };
+        index.lookups_per_block_scan()
+    }
+
     fn resources(&self) -> Arc<ResourceCache> {
         self.local.resources()
     }

@@ -34,6 +34,10 @@ impl HiddenRowFilter {
         Ok(Self(compiled))
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Removes the hidden rows from `rows`, which must belong to `tenant`.
     pub(super) fn remove_from(
         &self,

@@ -9,6 +9,7 @@ use super::summaries::DistantSearch;
 use super::weights;
 use crate::store::{BlockAdjacency, HeadBatch, HeadReaderGuard, RollupStore, StoreView, UsageMeter};
 use common_cluster::{Extent, SlotSet};
+use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
 use common_model::otlp::ResourceCache;
 use common_model::time::{TimeRange, UnixNanos};
@@ -50,6 +51,11 @@ pub trait TraceIndex: Send + Sync + 'static {
     /// Returns the number of index lookups that cost as much as reading all trace ids of one block.
     fn lookups_per_block_scan(&self) -> usize {
         64
+    }
+
+    /// Like [`Self::lookups_per_block_scan`], for the partition of one day.
+    fn lookups_per_block_scan_on(&self, _day: Date) -> usize {
+        self.lookups_per_block_scan()
     }
 
     /// Returns the cache of resources decoded by earlier queries.

@@ -22,12 +22,14 @@ use std::time::{Duration, Instant};
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, CachePolicy};
 
-/// The pause between rounds, and the longest time that one may take. Lookups in large batches share the reads of the
-/// index's filters, and many small blocks are merged before their turn.
+/// The pause between rounds, and the time after which one starts no further step. Lookups in large batches share the
+/// reads of the index's filters, and many small blocks are merged before their turn.
 const ROUND_INTERVAL: Duration = Duration::from_secs(30);
 
-/// A step ends with the block that reaches this number of traces.
+/// A step ends with the block that reaches one of these numbers. An endless trace is looked up once for each block of
+/// the first step that has it.
 const TRACES_PER_STEP: usize = 1 << 16;
+const BLOCKS_PER_STEP: usize = 64;
 
 /// Joining fewer traces again after a restart is cheaper than saving them.
 const MIN_UNSAVED_TRACES: usize = 1 << 12;
@@ -37,7 +39,7 @@ const RECORD_VERSION: u8 = 1;
 /// The traces of some blocks by tenant. Each is a hash, with the position of its block in a list.
 type TracesByTenant = BTreeMap<TenantId, Vec<(u64, usize)>>;
 
-/// How the persisted records differ from the current adjacency.
+/// The persisted adjacency, and the number of traces that were joined since.
 #[derive(Debug, Default)]
 struct SavedState {
     adjacency: Arc<BlockAdjacency>,
@@ -90,9 +92,14 @@ impl AdjacencyBuilder {
         let started = Instant::now();
         let steps = self.plan_steps();
         let mut pending_blocks = steps.iter().map(|(_, blocks)| blocks.len()).sum();
+        let mut failed_day = None;
         for (day, blocks) in steps {
             if started.elapsed() >= ROUND_INTERVAL || self.signal.is_stopped() {
                 break;
+            }
+            // A corrupt index would fail the other steps too, and leave no time for older partitions.
+            if failed_day == Some(day) {
+                continue;
             }
             let (joined, traces) = self.read_traces(day, &blocks);
             let block_count = joined.len();
@@ -102,8 +109,10 @@ impl AdjacencyBuilder {
                     pending_blocks -= block_count;
                     saved.unsaved_traces += trace_count;
                 }
-                // Queries report a corrupt index.
-                Err(error) => tracing::debug!(%error, %day, "cannot look up the traces of new blocks"),
+                Err(error) => {
+                    tracing::debug!(%error, %day, "cannot look up the traces of new blocks");
+                    failed_day = Some(day);
+                }
             }
         }
         self.publish(|_| {});
@@ -123,7 +132,7 @@ impl AdjacencyBuilder {
             for block in adjacency.unjoined(partition) {
                 step.push(block.id);
                 traces += block.summary.traces as usize;
-                if traces >= TRACES_PER_STEP {
+                if traces >= TRACES_PER_STEP || step.len() >= BLOCKS_PER_STEP {
                     steps.push((partition.day, std::mem::take(&mut step)));
                     traces = 0;
                 }
@@ -198,17 +207,17 @@ impl AdjacencyBuilder {
         self.blocks.set_adjacency(adjacency.into());
     }
 
-    /// Writes the changed partitions, unless they have more bytes than traces were joined. That bounds the writes.
+    /// Saves the changed partitions once a trace has been joined for each of their bytes, which bounds write amplification.
     fn save(&self, saved: &mut SavedState) -> Result<(), StorageError> {
         let current = self.blocks.adjacency();
-        let is_saved = |day: &Date, partition: &Arc<PartitionAdjacency>| {
-            (saved.adjacency.partitions.get(day)).is_some_and(|earlier| Arc::ptr_eq(earlier, partition))
-        };
-        let changed = (current.partitions.iter()).filter(|(day, partition)| !is_saved(day, partition));
-        let changed_bytes: usize = changed.clone().map(|(_, partition)| partition.bytes()).sum();
+        let changed_bytes: usize = saved.changes(&current).map(|(_, partition)| partition.bytes()).sum();
         if saved.unsaved_traces < changed_bytes.max(MIN_UNSAVED_TRACES) || self.disk.is_read_only() {
             return Ok(());
         }
+        self.write(saved, current)
+    }
+
+    fn write(&self, saved: &mut SavedState, current: Arc<BlockAdjacency>) -> Result<(), StorageError> {
         // One batch, because the record of a partition is valid only together with those of the adjacent ones.
         let mut batch = WriteBatch::default();
         let meta = self.rocks.family(families::META)?;
@@ -217,7 +226,7 @@ impl AdjacencyBuilder {
                 batch.delete_cf(&meta, keys::adjacency(*day));
             }
         }
-        for (day, partition) in changed {
+        for (day, partition) in saved.changes(&current) {
             let record = postcard::to_extend(&**partition, vec![RECORD_VERSION]);
             let record = record.map_err(|error| StorageError::corrupt("adjacency record", error.to_string()))?;
             batch.put_cf(&meta, keys::adjacency(*day), record);
@@ -245,11 +254,30 @@ impl AdjacencyBuilder {
         if let Err(error) = outcome {
             tracing::warn!(%error, "cannot read which blocks share traces; computing it again");
         }
-        let adjacency = Arc::new(adjacency);
-        self.blocks.set_adjacency(adjacency.clone());
-        SavedState {
-            adjacency,
+        let mut saved = SavedState {
+            adjacency: Arc::new(adjacency),
             unsaved_traces: 0,
+        };
+        // A damaged WAL may have lost one save, but not a later one that relies on it.
+        if self.blocks.corruption().has_wal_loss() {
+            if let Err(error) = self.write(&mut saved, Arc::default()) {
+                tracing::debug!(%error, "cannot delete the records of which blocks share traces");
+            }
+        } else {
+            self.publish(|adjacency| adjacency.clone_from(&saved.adjacency));
         }
+        saved
+    }
+}
+
+impl SavedState {
+    /// Returns the partitions of `current` that differ from their records.
+    fn changes<'a>(
+        &self,
+        current: &'a BlockAdjacency,
+    ) -> impl Iterator<Item = (&'a Date, &'a Arc<PartitionAdjacency>)> {
+        current.partitions.iter().filter(|(day, partition)| {
+            (self.adjacency.partitions.get(day)).is_none_or(|saved| !Arc::ptr_eq(saved, partition))
+        })
     }
 }

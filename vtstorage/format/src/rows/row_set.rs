@@ -33,23 +33,28 @@ impl RowSet {
     }
 
     /// Adds all rows of `range`.
+    #[inline]
     pub fn insert_range(&mut self, range: Range<u32>) {
+        for (word, bits) in self.words_of(range) {
+            self.insert_word(word, bits);
+        }
+    }
+
+    /// Returns the indexes of the words that a range covers, each with the bits of its rows.
+    #[inline]
+    fn words_of(&self, range: Range<u32>) -> impl Iterator<Item = (usize, u64)> + use<> {
         let start = range.start as usize;
         let end = range.end.min(self.row_count) as usize;
-        if start >= end {
-            return;
-        }
-        let first = start / 64;
-        let last = (end - 1) / 64;
-        for (i, word) in self.words.iter_mut().enumerate().take(last + 1).skip(first) {
-            let low = if i == first { u64::MAX << (start % 64) } else { u64::MAX };
-            let high = if i == last {
-                u64::MAX >> (63 - (end - 1) % 64)
-            } else {
-                u64::MAX
-            };
-            *word |= low & high;
-        }
+        let words = if start < end {
+            start / 64..end.div_ceil(64)
+        } else {
+            0..0
+        };
+        words.map(move |word| {
+            let low = u64::MAX << start.saturating_sub(64 * word);
+            let high = u64::MAX >> (64 * word + 64).saturating_sub(end);
+            (word, low & high)
+        })
     }
 
     /// Inserts the members that `other` has in `range`, moved so that the range begins at `start`.
@@ -99,8 +104,10 @@ impl RowSet {
     }
 
     /// True if any row of the range is a member.
+    #[inline]
     pub fn contains_any(&self, rows: &Range<u32>) -> bool {
-        rows.clone().any(|row| self.contains(row))
+        let mut words = self.words_of(rows.clone());
+        words.any(|(word, bits)| self.words.get(word).is_some_and(|members| members & bits != 0))
     }
 
     pub fn count(&self) -> u32 {

@@ -43,7 +43,7 @@ enum TraceGroupKey {
 }
 
 impl TraceAggregation {
-    /// Returns `None` if the query uses nothing of whole traces, or more than columns can express. Fails on an invalid
+    /// Returns `None` if the query needs no trace-level data, or more than columns can express. Fails on an invalid
     /// regular expression.
     pub(in crate::leaf) fn new(filter: &SpanFilter, query: &SpanGroupsQuery) -> Result<Option<Self>, QueryError> {
         let functions: Option<Vec<AggregateFunction>> = query.functions.iter().map(to_column_function).collect();
@@ -73,7 +73,7 @@ impl TraceAggregation {
         self.selector.needs_only_roots() && !self.columns().duration
     }
 
-    /// Groups the spans that the traces of `table` have in `slice`.
+    /// Groups the spans that the traces of `table` have in `slice`, or else in the time range.
     ///
     /// Returns the table of the traces that still need a full evaluation, and the groups of all others with the number
     /// of bytes reserved for them.
@@ -81,26 +81,26 @@ impl TraceAggregation {
         self: &Arc<Self>,
         query: &Arc<LeafQuery>,
         table: &TraceTable,
-        slice: &Arc<SourceSlice>,
+        slice: Option<Arc<SourceSlice>>,
     ) -> Result<(TraceTable, (AggregateGroups, usize)), StorageError> {
         let idle: Arc<Mutex<Vec<GroupAccumulator>>> = Arc::default();
-        // A span that was stored under two epochs is in two sources. Only a join shows that it must count once.
+        // A span that was stored under two epochs is in two sources. Like a plain aggregate, one by roots
+        // counts it twice. All others count it once, so they must see both sources.
         let split = (self.columns().duration && !self.selector.relates_spans()).then(|| table.split_traces());
         let decidable = split
             .as_ref()
             .map_or_else(|| table.clone(), |split| table.without(split));
         let shared = (self.clone(), idle.clone());
-        let (mut undecided, _) =
-            (self.selector).select(query, &decidable, Some(slice.clone()), move |query, selected| {
-                let (aggregation, idle) = &shared;
-                let accumulator = idle.lock().pop();
-                let mut accumulator = accumulator.unwrap_or_else(|| aggregation.new_accumulator());
-                selected.source.read(query, |source| {
-                    aggregation.add_source(query, source, selected.traces, selected.rows, &mut accumulator)
-                })?;
-                idle.lock().push(accumulator);
-                Ok(())
+        let (mut undecided, _) = (self.selector).select(query, &decidable, slice, move |query, selected| {
+            let (aggregation, idle) = &shared;
+            let accumulator = idle.lock().pop();
+            let mut accumulator = accumulator.unwrap_or_else(|| aggregation.new_accumulator());
+            selected.source.read(query, |source| {
+                aggregation.add_source(query, source, selected.traces, selected.rows, &mut accumulator)
             })?;
+            idle.lock().push(accumulator);
+            Ok(())
+        })?;
         if let Some(split) = &split {
             undecided.union(split);
         }
@@ -198,7 +198,7 @@ impl TraceGroupKey {
     fn columns(&self) -> NeededColumns {
         match self {
             Self::Missing | Self::Column(_) => NeededColumns::NONE,
-            Self::Root(field) => NeededColumns::union(NeededColumns::of_field(*field)),
+            Self::Root(field) => NeededColumns::union(NeededColumns::for_field(*field)),
             Self::Condition(condition) => condition.columns(),
         }
     }

@@ -1,7 +1,7 @@
 //! Numbers traces in the order of their hashes, which is the order of the rows in a block.
 //!
-//! Traces are identified by their 64-bit hash alone, as in the trace index. Parents are matched by span id, so two
-//! traces with the same hash do not produce calls between each other.
+//! A search for fragments identifies traces by their 64-bit hash alone, as the trace index does. Parents are matched by
+//! span id, so two traces with the same hash do not produce calls between each other.
 
 use common_model::invariant::DebugUnwrap;
 use std::ops::Range;
@@ -25,7 +25,7 @@ impl TraceHashes {
         Self::from_sorted(hashes)
     }
 
-    /// `hashes` must be in ascending order. Equal ones belong to different traces: see [`Self::numbers`].
+    /// `hashes` must be in ascending order. If the caller tells apart traces with equal hashes, it needs [`Self::numbers`].
     pub(in crate::leaf) fn from_sorted(hashes: Vec<u64>) -> Self {
         let buckets = hashes.len().max(2).next_power_of_two();
         let shift = u64::BITS - buckets.ilog2();
@@ -89,7 +89,11 @@ impl TraceHashes {
     #[inline]
     pub(in crate::leaf) fn numbers(&self, hash: u64) -> Range<u32> {
         let (first, candidates) = self.bucket(hash);
-        let start = candidates.partition_point(|other| *other < hash);
+        // Nearly all buckets have no more than one hash, unless the traces are a sample.
+        let start = match candidates {
+            [] | [_] => 0,
+            _ => candidates.partition_point(|other| *other < hash),
+        };
         let equal = candidates.iter().skip(start).take_while(|other| **other == hash);
         first + start as u32..first + (start + equal.count()) as u32
     }

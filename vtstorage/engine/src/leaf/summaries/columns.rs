@@ -33,7 +33,7 @@ impl NeededColumns {
     };
 
     /// Returns `None` if the field is not a column of the table.
-    pub(in crate::leaf) fn of_field(field: TraceField) -> Option<Self> {
+    pub(in crate::leaf) fn for_field(field: TraceField) -> Option<Self> {
         let root = field.root_column().is_some();
         let duration = field == TraceField::Duration;
         (root || duration).then_some(Self { root, duration })
@@ -211,15 +211,15 @@ impl SourceColumns {
         if needed.duration {
             let starts = numbers_by_row(source, SpanField::Start, &rows)?;
             let durations = numbers_by_row(source, SpanField::Duration, &rows)?;
-            let of_row = |row: u32| TimeBounds {
+            let row_bounds = |row: u32| TimeBounds {
                 start: starts[row as usize],
                 end: starts[row as usize].saturating_add(durations[row as usize]),
             };
-            let of_part = |part: &TracePart| {
+            let part_bounds = |part: &TracePart| {
                 let visible = part.rows.clone().filter(|row| rows.contains(*row));
-                visible.map(of_row).fold(TimeBounds::EMPTY, TimeBounds::hull)
+                visible.map(row_bounds).fold(TimeBounds::EMPTY, TimeBounds::hull)
             };
-            read.times = parts.iter().map(of_part).collect();
+            read.times = parts.iter().map(part_bounds).collect();
         }
         Ok(read)
     }

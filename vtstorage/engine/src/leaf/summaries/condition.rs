@@ -38,7 +38,7 @@ impl SpanCondition {
             SpanFilter::Or(parts) => compile_all(parts)?.map(Self::Any),
             SpanFilter::Not(inner) => Self::exact(inner)?.map(|inner| Self::Not(inner.into())),
             SpanFilter::Value(test) => match test.0 {
-                SpanExpr::Trace(field) if NeededColumns::of_field(field).is_some() => {
+                SpanExpr::Trace(field) if NeededColumns::for_field(field).is_some() => {
                     Some(Self::Trace(field, filter.compile()?))
                 }
                 _ => None,
@@ -65,7 +65,7 @@ impl SpanCondition {
     pub(in crate::leaf) fn columns(&self) -> NeededColumns {
         match self {
             Self::Spans(_) => NeededColumns::NONE,
-            Self::Trace(field, _) => NeededColumns::union(NeededColumns::of_field(*field)),
+            Self::Trace(field, _) => NeededColumns::union(NeededColumns::for_field(*field)),
             Self::All(parts) | Self::Any(parts) => NeededColumns::union(parts.iter().map(Self::columns)),
             Self::Not(inner) => inner.columns(),
         }

@@ -1,11 +1,12 @@
 //! Finds the blocks of long traces outside the [`TraceWindow`] of their candidate spans.
 //!
-//! Few traces have any, so they are looked up in the index of each partition, whose filters reject most lookups. All
-//! traces are looked up after the [`TraceHorizon`]. That is free for a query of recent data, because its window reaches
-//! the newest partition. Before the horizon, only the traces that visibly began earlier are looked up.
+//! Few traces have any, so they are looked up in the index of each partition, whose filters reject most lookups. After
+//! the window, that applies to all traces, or to the rootless ones if the query needs only roots. It is free for a query
+//! of recent data, because its window reaches the newest partition. Before the [`TraceHorizon`], only the traces that
+//! visibly began earlier are looked up.
 
 use super::load::load_nodes;
-use super::numbered::NumberedTraces;
+use super::numbered_traces::NumberedTraces;
 use super::window::{self, FoundBlocks, TraceWindow};
 use crate::leaf::UnreadPartitions;
 use crate::leaf::filter::{FieldBound, RowFilter};

@@ -1,6 +1,6 @@
-//! The parent-child structure of a batch of [joined spans](JoinedSpans).
+//! The parent-child structure of a batch of [numbered spans](NumberedSpans).
 
-use super::joined::JoinedSpans;
+use super::numbered_spans::NumberedSpans;
 use crate::leaf::query::LeafQuery;
 use common_model::ids::SpanId;
 use common_model::span::SpanKind;
@@ -14,6 +14,8 @@ use vtstorage_format::rows::RowSet;
 
 /// A span with more ancestors than this may be in a cycle.
 const MAX_DEPTH: usize = 64;
+
+const TRACES_PER_YIELD: u32 = 1 << 10;
 
 /// Marks a span without a parent.
 const NO_PARENT: u32 = u32::MAX;
@@ -29,22 +31,25 @@ impl SpanForest {
     /// two records of a span.
     pub(super) fn read(
         query: &LeafQuery,
-        joined: &JoinedSpans,
+        batch: &NumberedSpans,
         spans: &RowSet,
     ) -> Result<(Self, Vec<u32>), StorageError> {
-        let [ids, parent_ids] = joined.load_numbers(query, [SpanField::SpanId, SpanField::ParentSpanId], spans)?;
+        let [ids, parent_ids] = batch.load_numbers(query, [SpanField::SpanId, SpanField::ParentSpanId], spans)?;
         let lineage = |span: u32, kind: SpanKind| SpanLineage {
             id: SpanId(ids[span as usize].to_be_bytes()),
             parent: Some(SpanId(parent_ids[span as usize].to_be_bytes())).filter(|parent| !parent.is_zero()),
             kind,
         };
-        let mut forest = Self(vec![NO_PARENT; joined.count as usize]);
+        let mut forest = Self(vec![NO_PARENT; batch.count as usize]);
         let mut resolver = ParentResolver::default();
         let mut members = Vec::new();
         let mut sorted_ids = Vec::new();
         // The order of the spans matters only if some share an id or form a cycle.
-        let mut needing_order = Vec::new();
-        for trace in joined.traces.iter().filter(|trace| spans.contains_any(&trace.rows)) {
+        let mut irregular_traces = Vec::new();
+        for trace in batch.traces.iter().filter(|trace| spans.contains_any(&trace.rows)) {
+            if trace.trace % TRACES_PER_YIELD == 0 {
+                maybe_yield()?;
+            }
             members.clear();
             members.extend(trace.rows.clone().filter(|span| spans.contains(*span)));
             sorted_ids.clear();
@@ -53,18 +58,18 @@ impl SpanForest {
             let lineages = members.iter().map(|span| lineage(*span, SpanKind::default()));
             forest.set_parents(&members, resolver.resolve(lineages));
             if !sorted_ids.is_sorted_by(|a, b| a < b) || members.iter().any(|span| forest.may_begin_cycle(*span)) {
-                needing_order.push(trace);
+                irregular_traces.push(trace);
             }
         }
-        if needing_order.is_empty() {
+        if irregular_traces.is_empty() {
             return Ok((forest, Vec::new()));
         }
 
-        let [starts, kinds] = joined.load_numbers(query, [SpanField::Start, SpanField::Kind], spans)?;
+        let [starts, kinds] = batch.load_numbers(query, [SpanField::Start, SpanField::Kind], spans)?;
         let kind = |span: u32| kinds[span as usize] as i32;
         let order = |span: &u32| (starts[*span as usize], ids[*span as usize], kind(*span));
         let mut unresolved = Vec::new();
-        for trace in needing_order {
+        for trace in irregular_traces {
             maybe_yield()?;
             members.clear();
             members.extend(trace.rows.clone().filter(|span| spans.contains(*span)));

@@ -4,8 +4,10 @@
 use super::PreparedTraceQuery;
 use super::batches;
 use super::prefilter::TracePrefilter;
+use super::rare_roots::RootSearch;
 use super::slices::SourceSlice;
 use super::table::{TraceTable, TraceTableSpec};
+use super::window::TraceWindow;
 use crate::leaf::aggregate::merged::MergedGroups;
 use crate::leaf::aggregate::whole_traces::TraceAggregation;
 use crate::leaf::query::LeafQuery;
@@ -25,6 +27,7 @@ pub(in crate::leaf) struct PreparedSpanGroups {
     query: SpanGroupsQuery,
     grouping: Arc<CompiledSpanGroupsQuery>,
     trace_query: Arc<PreparedTraceQuery>,
+    root_search: Option<RootSearch>,
     columnar: Option<Arc<TraceAggregation>>,
 }
 
@@ -42,6 +45,7 @@ impl PreparedSpanGroups {
                 TracePrefilter::new(&plan.filter, &query.stages)?,
             )?,
             grouping: grouping.into(),
+            root_search: RootSearch::new(&plan.filter, &query.stages)?,
             columnar: TraceAggregation::new(&plan.filter, query)?.map(Arc::new),
             query: query.clone(),
         })
@@ -49,6 +53,19 @@ impl PreparedSpanGroups {
 
     /// Runs the query. Returns the groups and the number of bytes reserved for them.
     pub(in crate::leaf) fn execute(&self, query: &Arc<LeafQuery>) -> Result<(AggregateGroups, usize), StorageError> {
+        if let Some(search) = &self.root_search
+            && let Some(traces) = search.find_traces(query)?
+        {
+            let table = TraceTable::build(
+                query,
+                traces,
+                TraceWindow::around(query, query.plan.range),
+                self.table_spec(),
+            )?;
+            let mut total = MergedGroups::new(self.query.empty_groups());
+            self.add_table(query, table, None, &mut total)?;
+            return Ok(total.into_groups());
+        }
         self.group_slices(query, &SourceSlice::split_sources(query, usize::MAX)?)
     }
 
@@ -59,16 +76,27 @@ impl PreparedSpanGroups {
     ) -> Result<(AggregateGroups, usize), StorageError> {
         let mut total = MergedGroups::new(self.query.empty_groups());
         for slice in slices {
-            let mut table = slice.candidates(query, TraceOrder::Newest, None, self.table_spec())?;
-            if let Some(columnar) = &self.columnar {
-                let (groups, reserved);
-                (table, (groups, reserved)) = columnar.group_spans(query, &table, slice)?;
-                query.context.release(reserved);
-                total.add(groups, &query.context)?;
-            }
-            self.evaluate(query, slice, table, &mut total)?;
+            let table = slice.candidates(query, TraceOrder::Newest, None, self.table_spec())?;
+            self.add_table(query, table, Some(slice.clone()), &mut total)?;
         }
         Ok(total.into_groups())
+    }
+
+    /// Adds the spans of the traces in `table`. If there is a `slice`, only its spans count.
+    fn add_table(
+        &self,
+        query: &Arc<LeafQuery>,
+        mut table: TraceTable,
+        slice: Option<Arc<SourceSlice>>,
+        total: &mut MergedGroups,
+    ) -> Result<(), StorageError> {
+        if let Some(columnar) = &self.columnar {
+            let (groups, reserved);
+            (table, (groups, reserved)) = columnar.group_spans(query, &table, slice.clone())?;
+            query.context.release(reserved);
+            total.add(groups, &query.context)?;
+        }
+        self.evaluate(query, table, slice, total)
     }
 
     fn table_spec(&self) -> TraceTableSpec {
@@ -85,12 +113,12 @@ impl PreparedSpanGroups {
         }
     }
 
-    /// Evaluates the traces of `table`, and adds their remaining spans that belong to the slice.
+    /// Like [`Self::add_table`], but evaluates one trace at a time.
     fn evaluate(
         &self,
         query: &Arc<LeafQuery>,
-        slice: &Arc<SourceSlice>,
         table: TraceTable,
+        slice: Option<Arc<SourceSlice>>,
         total: &mut MergedGroups,
     ) -> Result<(), StorageError> {
         // Each thread takes a set of groups and its reserved byte count from this pool, and puts them back afterward.
@@ -101,24 +129,18 @@ impl PreparedSpanGroups {
         let empty = self.query.empty_groups();
         let memory = query.context.scoped();
         let context = memory.clone();
-        batches::filter_map_traces(
-            query,
-            &self.trace_query,
-            table,
-            Some(slice.clone()),
-            move |_, _, spans| {
-                let reused = idle.lock().pop();
-                let (mut groups, reserved) = reused.unwrap_or_else(|| (empty.clone(), 0));
-                grouping.add(spans, range, &mut groups, &context);
-                // The heap memory of the states is slow to measure, so it is counted only when the groups are merged.
-                let additional = groups.shallow_bytes().saturating_sub(reserved);
-                if additional > 0 {
-                    context.reserve(additional, MEMORY_PURPOSE)?;
-                }
-                idle.lock().push((groups, reserved + additional));
-                Ok(None::<()>)
-            },
-        )?;
+        batches::filter_map_traces(query, &self.trace_query, table, slice, move |_, _, spans| {
+            let reused = idle.lock().pop();
+            let (mut groups, reserved) = reused.unwrap_or_else(|| (empty.clone(), 0));
+            grouping.add(spans, range, &mut groups, &context);
+            // The heap memory of the states is slow to measure, so it is counted only when the groups are merged.
+            let additional = groups.shallow_bytes().saturating_sub(reserved);
+            if additional > 0 {
+                context.reserve(additional, MEMORY_PURPOSE)?;
+            }
+            idle.lock().push((groups, reserved + additional));
+            Ok(None::<()>)
+        })?;
         let results = std::mem::take(&mut *results.lock());
         for (groups, reserved) in results {
             memory.release(reserved);

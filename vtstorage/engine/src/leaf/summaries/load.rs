@@ -86,32 +86,24 @@ pub(super) fn numbers_by_row(
     field: SpanField,
     rows: &RowSet,
 ) -> Result<Vec<u64>, StorageError> {
-    let mut numbers = vec![0; source.row_count() as usize];
-    let Some(LoadedColumn { rows, values }) = source.load(&Column::Field(field), rows)? else {
-        return Ok(numbers);
-    };
-    match &values {
-        LoadedValues::UInt(values) | LoadedValues::Int(values) => place_by_row(&mut numbers, &rows, values.iter()),
-        LoadedValues::SpanIds(ids) => place_by_row(&mut numbers, &rows, ids.iter().map(|id| u64::from_be_bytes(id.0))),
-        values => {
-            let number = |index| values.int(index).unwrap_or_default().cast_unsigned();
-            place_by_row(&mut numbers, &rows, (0..values.len()).map(number));
+    let mut numbers = Vec::new();
+    if let Some(LoadedColumn { rows, values }) = source.load(&Column::Field(field), rows)? {
+        match &values {
+            LoadedValues::UInt(values) | LoadedValues::Int(values) => values.copy_to(0..values.len(), &mut numbers),
+            LoadedValues::SpanIds(ids) => numbers.extend(ids.iter().map(|id| u64::from_be_bytes(id.0))),
+            _ => numbers.extend((0..values.len()).map(|index| values.int(index).unwrap_or_default().cast_unsigned())),
+        }
+        if !matches!(rows, LoadedRows::Dense { start: 0 }) {
+            let loaded = std::mem::replace(&mut numbers, vec![0; source.row_count() as usize]);
+            for (row, number) in rows.row_numbers(loaded.len()).zip(loaded) {
+                if let Some(slot) = numbers.get_mut(row as usize) {
+                    *slot = number;
+                }
+            }
         }
     }
+    numbers.resize(source.row_count() as usize, 0);
     Ok(numbers)
-}
-
-fn place_by_row(numbers: &mut [u64], rows: &LoadedRows, values: impl ExactSizeIterator<Item = u64>) {
-    if let LoadedRows::Dense { start } = rows {
-        let slots = numbers.get_mut(*start as usize..).debug_unwrap_or_default();
-        slots.iter_mut().zip(values).for_each(|(slot, value)| *slot = value);
-        return;
-    }
-    for (row, value) in rows.row_numbers(values.len()).zip(values) {
-        if let Some(slot) = numbers.get_mut(row as usize) {
-            *slot = value;
-        }
-    }
 }
 
 /// The fields of a [`SpanNode`].

@@ -1,6 +1,6 @@
 //! Locates the parts of many traces in heads and blocks. Each source is read once for all of them.
 
-use super::numbered::{FoundTraces, NumberedTraces};
+use super::numbered_traces::{FoundTraces, NumberedTraces};
 use super::rows::read_unrestricted;
 use super::window::{BlockWithTraces, FoundBlocks, TraceWindow};
 use crate::leaf::fanout;
@@ -72,7 +72,7 @@ impl SourceParts {
     }
 
     /// Returns the parts of `traces`.
-    pub(super) fn of_traces(&self, traces: &RowSet) -> Option<Arc<Self>> {
+    pub(super) fn restricted_to(&self, traces: &RowSet) -> Option<Arc<Self>> {
         let parts = self.parts.iter().filter(|part| traces.contains(part.trace));
         Self::unless_empty(self.source.clone(), parts.cloned().collect())
     }

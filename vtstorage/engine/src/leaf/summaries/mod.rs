@@ -10,6 +10,7 @@
 //! their other spans, `locate` and `whole` their rows, and `columns` their roots and durations. `selector` evaluates them
 //! column by column, for `groups` and for `prefilter`. `batches` splits the remaining traces into batches that fit into
 //! memory, and `load` reads the columns that the conditions need. `pieces` splits a trace that does not fit.
+//! If few traces have the requested root, `rare_roots` finds them directly.
 
 mod batches;
 mod columns;
@@ -18,12 +19,13 @@ mod distant;
 mod expression;
 mod forest;
 mod groups;
-mod joined;
 mod load;
 mod locate;
-mod numbered;
+mod numbered_spans;
+mod numbered_traces;
 mod pieces;
 mod prefilter;
+mod rare_roots;
 mod rows;
 mod selector;
 mod slices;
@@ -44,8 +46,9 @@ pub(super) use slices::SourceSlice;
 pub(super) use table::TraceTable;
 pub(super) use window::TraceWindow;
 
-use self::numbered::FoundTraces;
+use self::numbered_traces::FoundTraces;
 use self::prefilter::TracePrefilter;
+use self::rare_roots::RootSearch;
 use self::table::TraceTableSpec;
 use super::filter::RowFilter;
 use super::query::LeafQuery;
@@ -80,6 +83,7 @@ pub(super) struct PreparedSummaries {
     query: SummariesQuery,
     match_query: Arc<PreparedTraceQuery>,
     summary_query: Arc<PreparedTraceQuery>,
+    root_search: Option<RootSearch>,
     /// True if every candidate matches, so that none has to be evaluated.
     all_candidates_match: bool,
 }
@@ -136,6 +140,7 @@ impl PreparedSummaries {
                 TracePrefilter::new(filter, &query.stages)?,
             )?,
             summary_query: PreparedTraceQuery::new(CompiledTraceQuery::with_summaries(filter, query)?, None)?,
+            root_search: RootSearch::new(filter, &query.stages)?,
             all_candidates_match: query.stages.is_empty() && !filter.needs_trace(),
             query: query.clone(),
         })
@@ -203,12 +208,22 @@ impl PreparedSummaries {
             limit: limit.saturating_mul(2).max(INITIAL_CANDIDATES),
             evaluated_count: 0,
         };
+        let max_ranked = MAX_RANKED_CANDIDATES.min(SourceSlice::max_traces(query));
+        let mut root_search = self.root_search.as_ref();
         loop {
-            if candidates.limit > MAX_RANKED_CANDIDATES.min(SourceSlice::max_traces(query)) {
-                self.evaluate_slices(query, &mut top)?;
+            let is_ranked = candidates.limit <= max_ranked;
+            if is_ranked && self.evaluate_more(query, &mut candidates, &mut top)? {
                 break;
             }
-            if self.evaluate_more(query, &mut candidates, &mut top)? {
+            // A frequent root has usually filled the result by now.
+            if let Some(search) = root_search.take()
+                && let Some(traces) = search.find_traces(query)?
+            {
+                top.add(self.evaluate_found(query, traces)?);
+                break;
+            }
+            if !is_ranked {
+                self.evaluate_slices(query, &mut top)?;
                 break;
             }
         }
@@ -229,9 +244,7 @@ impl PreparedSummaries {
         let new = found.iter().skip(candidates.evaluated_count);
         let new = new.take_while(|(rank, _)| !is_below_threshold(*rank, top));
         let new = FoundTraces::anywhere(&Vec::from_iter(new.map(|(_, id)| *id)));
-        let window = TraceWindow::around(query, query.plan.range);
-        let table = TraceTable::build(query, new, window, self.match_query.table_spec())?;
-        top.add(self.evaluate(query, table)?);
+        top.add(self.evaluate_found(query, new)?);
         let is_exhausted = found.len() < candidates.limit;
         // Candidates that have not been found yet rank no higher than the last one.
         let rest_ranks_too_low = found.last().is_some_and(|(rank, _)| is_below_threshold(*rank, top));
@@ -256,6 +269,18 @@ impl PreparedSummaries {
             reserved_traces += added_traces;
         }
         Ok(())
+    }
+
+    fn evaluate_found(
+        &self,
+        query: &Arc<LeafQuery>,
+        traces: Vec<FoundTraces>,
+    ) -> Result<Vec<(TraceId, u64)>, StorageError> {
+        let window = TraceWindow::around(query, query.plan.range);
+        self.evaluate(
+            query,
+            TraceTable::build(query, traces, window, self.match_query.table_spec())?,
+        )
     }
 
     /// Evaluates candidates, and returns the matching ones with their ranks.

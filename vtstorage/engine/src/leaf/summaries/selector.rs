@@ -1,14 +1,14 @@
 //! Evaluates the stages of a query column by column, for the traces of a table.
 //!
 //! If the stages test each span by itself, each source is evaluated separately. If they relate spans to each other, the
-//! traces are [joined](JoinedSpans) in batches, and span ids are read only for those that can still match.
+//! spans are [numbered](NumberedSpans) in batches, and span ids are read only for those that can still match.
 
 use super::columns::NeededColumns;
 use super::condition::{SourceTraces, SpanCondition};
 use super::expression::{ExpressionCompiler, SetEvaluation, SetExpression};
 use super::forest::SpanForest;
-use super::joined::JoinedSpans;
 use super::locate::{SourceParts, rows_where, traces_with, visible_rows};
+use super::numbered_spans::NumberedSpans;
 use super::slices::SourceSlice;
 use super::table::{MEMORY_PURPOSE, TraceTable};
 use crate::leaf::fanout::map_in_parallel;
@@ -22,9 +22,11 @@ use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::rows::{RowSet, RowSource};
 
-/// A batch has at most this many spans. The batches of all threads may take `1 / MEMORY_LIMIT_DIVISOR` of the query's
-/// memory limit.
-const MAX_SPANS_PER_BATCH: usize = 1 << 18;
+/// Fewer spans are not worth another thread, because each batch opens the sources again.
+const MIN_SPANS_PER_BATCH: usize = 1 << 10;
+const MAX_SPANS_PER_BATCH: usize = 1 << 21;
+
+/// The batches of all threads may take `1 / MEMORY_LIMIT_DIVISOR` of the query's memory limit.
 const MEMORY_LIMIT_DIVISOR: usize = 4;
 
 /// Selects at least the spans that remain after the stages of a query.
@@ -84,7 +86,7 @@ impl ColumnarSelector {
         Ok(traces)
     }
 
-    /// Calls `visit` with the selected rows, at least once per source that has any. If there is a `slice`, it skips the
+    /// Calls `visit` with the selected rows, once per source and batch that has any. If there is a `slice`, it skips the
     /// other sources. Returns the traces that could not be evaluated, and the results in any order.
     pub(in crate::leaf) fn select<T: Send + 'static>(
         self: &Arc<Self>,
@@ -104,13 +106,19 @@ impl ColumnarSelector {
             visit,
         };
         if !self.relates_spans() {
-            let results = map_in_parallel(query, table.sources, move |found| selection.of_source(&found))?;
+            let results = map_in_parallel(query, table.sources, move |found| selection.evaluate_source(&found))?;
             return Ok((undecided, results.into_iter().flatten().collect()));
         }
         let row_counts = table.row_counts();
-        let batches = split_into_batches(&row_counts, max_spans_per_batch(query));
+        let span_count: usize = row_counts.iter().map(|rows| *rows as usize).sum();
+        let batch_count = span_count
+            .div_ceil(max_spans_per_batch(query).max(1))
+            .max(query.pool.threads());
+        // The margin avoids a last batch of a few traces.
+        let batch_spans = span_count / batch_count.max(1) + MIN_SPANS_PER_BATCH;
+        let batches = split_into_batches(&row_counts, batch_spans.min(max_spans_per_batch(query)));
         let by_batch = map_in_parallel(query, batches, move |traces| {
-            selection.of_batch(&JoinedSpans::new(&selection.table, traces, &row_counts))
+            selection.evaluate_batch(&NumberedSpans::new(&selection.table, traces, &row_counts))
         })?;
         let (unresolved, results): (Vec<_>, Vec<_>) = by_batch.into_iter().unzip();
         unresolved
@@ -123,7 +131,7 @@ impl ColumnarSelector {
 
 fn max_spans_per_batch(query: &LeafQuery) -> usize {
     let bytes = query.context.memory_limit() / MEMORY_LIMIT_DIVISOR / query.pool.threads().max(1);
-    MAX_SPANS_PER_BATCH.min(bytes / SpanForest::BYTES_PER_SPAN)
+    (bytes / SpanForest::BYTES_PER_SPAN).min(MAX_SPANS_PER_BATCH)
 }
 
 /// Returns ranges of trace numbers. A trace with more than `max_spans` rows is alone in its range.
@@ -148,7 +156,7 @@ struct Selection<V> {
 }
 
 impl<T, V: Fn(&LeafQuery, SelectedRows<'_>) -> Result<T, StorageError>> Selection<V> {
-    fn of_source(&self, found: &SourceParts) -> Result<Option<T>, StorageError> {
+    fn evaluate_source(&self, found: &SourceParts) -> Result<Option<T>, StorageError> {
         if !self.is_visited(found) {
             return Ok(None);
         }
@@ -165,46 +173,46 @@ impl<T, V: Fn(&LeafQuery, SelectedRows<'_>) -> Result<T, StorageError>> Selectio
     }
 
     /// Also returns the traces that could not be evaluated.
-    fn of_batch(&self, joined: &JoinedSpans) -> Result<(Vec<u32>, Vec<T>), StorageError> {
+    fn evaluate_batch(&self, batch: &NumberedSpans) -> Result<(Vec<u32>, Vec<T>), StorageError> {
         let memory = self.query.context.scoped();
         let set_count = 2 * (1 + self.selector.conditions.len());
-        memory.reserve(set_count * joined.count as usize / 8, MEMORY_PURPOSE)?;
-        let (visible, matches) = self.match_spans(joined)?;
+        memory.reserve(set_count * batch.count as usize / 8, MEMORY_PURPOSE)?;
+        let (visible, matches) = self.match_spans(batch)?;
         let mut evaluation = SetEvaluation {
             matches: &matches,
-            traces: &joined.traces,
+            traces: &batch.traces,
             forest: None,
         };
         let possible = evaluation.select(&self.selector.expression, visible.clone());
-        if possible.is_empty() || joined.count as usize > max_spans_per_batch(&self.query) {
-            return Ok((traces_with(&joined.traces, &possible), Vec::new()));
+        if possible.is_empty() || batch.count as usize > max_spans_per_batch(&self.query) {
+            return Ok((traces_with(&batch.traces, &possible), Vec::new()));
         }
 
-        memory.reserve(joined.count as usize * SpanForest::BYTES_PER_SPAN, MEMORY_PURPOSE)?;
-        let spans = rows_where(&joined.traces, visible, |trace| possible.contains_any(&trace.rows));
-        let (forest, unresolved) = SpanForest::read(&self.query, joined, &spans)?;
-        let spans = rows_where(&joined.traces, spans, |trace| {
+        memory.reserve(batch.count as usize * SpanForest::BYTES_PER_SPAN, MEMORY_PURPOSE)?;
+        let spans = rows_where(&batch.traces, visible, |trace| possible.contains_any(&trace.rows));
+        let (forest, unresolved) = SpanForest::read(&self.query, batch, &spans)?;
+        let spans = rows_where(&batch.traces, spans, |trace| {
             unresolved.binary_search(&trace.trace).is_err()
         });
         evaluation.forest = Some(&forest);
         let selected = evaluation.select(&self.selector.expression, spans);
         let mut results = Vec::new();
-        for source in joined.sources.iter().filter(|source| self.is_visited(&source.found)) {
+        for source in batch.sources.iter().filter(|source| self.is_visited(&source.found)) {
             results.extend(self.visit_rows(&source.found, source.rows_of(&selected))?);
         }
         Ok((unresolved, results))
     }
 
     /// Returns the spans that are not superseded, and those that satisfy each condition.
-    fn match_spans(&self, joined: &JoinedSpans) -> Result<(RowSet, Vec<RowSet>), StorageError> {
-        let mut visible = RowSet::empty(joined.count);
+    fn match_spans(&self, batch: &NumberedSpans) -> Result<(RowSet, Vec<RowSet>), StorageError> {
+        let mut visible = RowSet::empty(batch.count);
         let mut matches = vec![visible.clone(); self.selector.conditions.len()];
-        for joined in &joined.sources {
-            joined.found.read(&self.query, |source| {
-                let (visible_rows, matching_rows) = self.match_rows(source, &joined.found)?;
-                joined.add_spans(&visible_rows, &mut visible);
+        for numbered in &batch.sources {
+            numbered.found.read(&self.query, |source| {
+                let (visible_rows, matching_rows) = self.match_rows(source, &numbered.found)?;
+                numbered.add_spans(&visible_rows, &mut visible);
                 for (rows, spans) in matching_rows.iter().zip(&mut matches) {
-                    joined.add_spans(rows, spans);
+                    numbered.add_spans(rows, spans);
                 }
                 Ok(())
             })?;

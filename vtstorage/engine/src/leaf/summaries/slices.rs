@@ -3,7 +3,7 @@
 //! A slice is a set of sources and not a time range, so its size is bounded even if all blocks cover the same time. A
 //! trace with parts in several slices may be a candidate in each of them.
 
-use super::numbered::FoundTraces;
+use super::numbered_traces::FoundTraces;
 use super::table::{TraceTable, TraceTableSpec};
 use super::window::TraceWindow;
 use crate::leaf::fanout::map_in_parallel;
@@ -30,6 +30,9 @@ const SLICE_GROWTH_FACTOR: usize = 4;
 
 /// Estimated number of spans per trace, for sources such as heads that do not count their traces.
 const SPANS_PER_TRACE: usize = 8;
+
+/// A block of larger traces counts as if they had this many spans, because the work of a slice grows with both.
+const MAX_SPANS_PER_TRACE: u32 = 32;
 
 /// A subset of the sources in a query's time range.
 pub(in crate::leaf) struct SourceSlice {
@@ -63,7 +66,7 @@ impl SourceSlice {
             slice.extend_range(query, head.min_start, head.max_start);
         }
         for block in query.candidate_blocks_in(TraceOrder::Newest)? {
-            let traces = block.summary.traces as usize;
+            let traces = block.summary.traces.max(block.summary.rows / MAX_SPANS_PER_TRACE) as usize;
             if !slice.blocks.is_empty() && slice.trace_count + traces > capacity {
                 slices.push(std::mem::replace(&mut slice, Self::empty()).finish());
                 capacity = max_traces.min(capacity * SLICE_GROWTH_FACTOR);

@@ -2,7 +2,7 @@
 
 use super::columns::{NeededColumns, TraceColumns};
 use super::locate::{LocatedParts, trace_set};
-use super::numbered::{FoundTraces, NumberedTraces};
+use super::numbered_traces::{FoundTraces, NumberedTraces};
 use super::whole::locate_traces;
 use super::window::TraceWindow;
 use crate::leaf::query::LeafQuery;
@@ -31,7 +31,7 @@ impl TraceTableSpec {
     };
 }
 
-/// Sets of its traces are [`RowSet`]s of their numbers.
+/// The rows and columns of some traces. Sets of them are [`RowSet`]s of their numbers.
 #[derive(Clone)]
 pub(in crate::leaf) struct TraceTable {
     pub(super) traces: Arc<NumberedTraces>,
@@ -73,7 +73,11 @@ impl TraceTable {
         let mut table = self.clone();
         if !kept.contains_all(&self.remaining) {
             table.remaining.intersect(kept);
-            table.sources = self.sources.iter().filter_map(|found| found.of_traces(kept)).collect();
+            table.sources = self
+                .sources
+                .iter()
+                .filter_map(|found| found.restricted_to(kept))
+                .collect();
         }
         table
     }

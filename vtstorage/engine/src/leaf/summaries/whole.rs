@@ -6,7 +6,7 @@ use super::load::load_nodes;
 use super::locate::{
     LocatedParts, SourceParts, TracePart, append_row, map_sources, trace_set, traces_with, visible_rows,
 };
-use super::numbered::NumberedTraces;
+use super::numbered_traces::NumberedTraces;
 use super::window::TraceWindow;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::rows::ScanSource;
@@ -42,14 +42,14 @@ pub(super) fn locate_traces(
     let mut sources = SourceParts::in_heads(query, traces)?;
     sources.extend(blocks);
     if distant::has_earlier_spans(query) {
-        let mut begin_earlier = traces_with_recent_roots(query, &sources, traces)?.complement();
+        let mut earlier_traces = traces_with_recent_roots(query, &sources, traces)?.complement();
         let bridging = distant::bridging_traces(query)?;
         let bridging = bridging.iter().filter_map(|id| traces.number(id, id.hash()));
-        bridging.for_each(|trace| begin_earlier.insert(trace));
-        let earlier = distant::blocks_before_horizon(query, traces, &begin_earlier)?;
+        bridging.for_each(|trace| earlier_traces.insert(trace));
+        let earlier = distant::blocks_before_horizon(query, traces, &earlier_traces)?;
         let earlier = SourceParts::in_blocks(query, earlier, traces)?;
-        sources = remove_earlier_rows(query, sources, &begin_earlier)?;
-        sources.extend(earlier.iter().filter_map(|block| block.of_traces(&begin_earlier)));
+        sources = remove_earlier_rows(query, sources, &earlier_traces)?;
+        sources.extend(earlier.iter().filter_map(|block| block.restricted_to(&earlier_traces)));
     }
     // Of two equal records of a span, the one loaded first is used. The order must be fixed so that every slice uses
     // the same one.

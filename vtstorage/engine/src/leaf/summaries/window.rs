@@ -1,7 +1,7 @@
 //! Finds the blocks that hold some traces. In each partition it chooses the cheapest of three ways: to scan all blocks,
 //! to look up all traces in the index, or to scan the neighbors of the blocks in which the traces were found.
 
-use super::numbered::{FoundTraces, NumberedTraces};
+use super::numbered_traces::{FoundTraces, NumberedTraces};
 use crate::leaf::fanout;
 use crate::leaf::query::LeafQuery;
 use crate::store::PartitionView;
@@ -51,17 +51,17 @@ pub(super) type FoundBlocks = BTreeMap<(Date, BlockId), BlockWithTraces>;
 struct PartitionScan {
     blocks: Vec<Arc<StoredBlock>>,
     /// The traces that may also be in other blocks.
-    looked_up: Vec<u32>,
+    lookups: Vec<u32>,
 }
 
 impl PartitionScan {
     /// Returns the cost in index lookups.
-    fn cost(&self, query: &LeafQuery) -> usize {
-        self.blocks.len() * query.index.lookups_per_block_scan() + self.looked_up.len()
+    fn cost(&self, lookups_per_block: usize) -> usize {
+        self.blocks.len() * lookups_per_block + self.lookups.len()
     }
 
     /// Returns `None` if no trace was found in a block that is joined with the partition.
-    fn of_neighbors(
+    fn for_neighbors(
         query: &LeafQuery,
         partition: &PartitionView,
         starts: TimeRange,
@@ -82,10 +82,10 @@ impl PartitionScan {
             let near = neighborhoods.get(**origin as usize).and_then(Option::as_ref);
             near.is_none_or(|near| near.is_scattered(traces.hashes.hash(*trace)))
         };
-        let looked_up = (0..).zip(&traces.origin_indexes).filter(needs_lookup);
+        let lookups = (0..).zip(&traces.origin_indexes).filter(needs_lookup);
         Some(Self {
             blocks: blocks.cloned().collect(),
-            looked_up: looked_up.map(|(trace, _)| trace).collect(),
+            lookups: lookups.map(|(trace, _)| trace).collect(),
         })
     }
 }
@@ -146,11 +146,11 @@ impl TraceWindow {
         for run in scans.chunk_by(|a, b| a.1.is_none() && b.1.is_none()) {
             let [(first, scan), ..] = run else { continue };
             let starts = run.iter().map(|(starts, _)| *starts).fold(*first, TimeRange::hull);
-            let looked_up = match scan {
-                Some(scan) => scan.looked_up.clone(),
+            let lookups = match scan {
+                Some(scan) => scan.lookups.clone(),
                 None => (0..traces.len()).collect(),
             };
-            found.append(&mut look_up(query, starts, traces, looked_up)?);
+            found.append(&mut look_up(query, starts, traces, lookups)?);
             for block in scan.iter().flat_map(|scan| &scan.blocks).cloned() {
                 found.insert((block.day, block.id), BlockWithTraces { block, traces: None });
             }
@@ -167,18 +167,19 @@ impl TraceWindow {
         traces: &NumberedTraces,
     ) -> Option<PartitionScan> {
         let lookups = traces.ids.len();
-        let affordable_blocks = lookups / query.index.lookups_per_block_scan().max(1);
+        let lookups_per_block = query.index.lookups_per_block_scan_on(partition.day).max(1);
+        let affordable_blocks = lookups / lookups_per_block;
         let blocks = partition.blocks.newest_first(query.tenant(), starts);
-        let of_all = PartitionScan {
+        let full_scan = PartitionScan {
             blocks: blocks.take(affordable_blocks + 1).cloned().collect(),
-            looked_up: Vec::new(),
+            lookups: Vec::new(),
         };
-        let of_all = Some(of_all).filter(|scan| scan.blocks.iter().all(|block| self.overlaps(block)));
-        let of_neighbors = PartitionScan::of_neighbors(query, partition, starts, traces);
-        let scans = of_all.into_iter().chain(of_neighbors);
+        let full_scan = Some(full_scan).filter(|scan| scan.blocks.iter().all(|block| self.overlaps(block)));
+        let neighbor_scan = PartitionScan::for_neighbors(query, partition, starts, traces);
+        let scans = full_scan.into_iter().chain(neighbor_scan);
         scans
-            .filter(|scan| scan.cost(query) <= lookups)
-            .min_by_key(|scan| scan.cost(query))
+            .filter(|scan| scan.cost(lookups_per_block) <= lookups)
+            .min_by_key(|scan| scan.cost(lookups_per_block))
     }
 }
 

@@ -110,7 +110,11 @@ impl BlockSet {
     ) -> Result<(), StorageError> {
         for partition in self.partitions().values() {
             if BlockAdjacency::are_adjacent(day, partition.day) && !partition.blocks.of_tenant(tenant).is_empty() {
-                self.lookup_in_partition(partition, tenant, traces, &mut visit)?;
+                let outcome = self.lookup_in_partition(partition, tenant, traces, &mut visit);
+                if let Some(error) = outcome.as_ref().err().filter(|error| error.is_corruption()) {
+                    self.record_index_corruption(partition.day, error);
+                }
+                outcome?;
             }
         }
         Ok(())

@@ -52,6 +52,7 @@ impl NumberedTraces {
     }
 
     /// Returns the number of the trace with this id and its hash.
+    #[inline]
     pub(super) fn number(&self, id: &TraceId, hash: u64) -> Option<u32> {
         let mut numbers = self.hashes.numbers(hash);
         numbers.find(|number| self.ids.get(*number as usize) == Some(id))

@@ -10,21 +10,23 @@ use std::ops::Range;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::rows::RowSet;
 
-pub(super) struct JoinedSpans {
-    /// The span numbers of each trace, in place of rows. Superseded rows have numbers too.
+/// The spans of a batch. Superseded rows have numbers too.
+pub(super) struct NumberedSpans {
+    /// The traces as parts of a virtual source, whose rows are the span numbers.
     pub(super) traces: Vec<TracePart>,
-    pub(super) sources: Vec<JoinedSource>,
+    pub(super) sources: Vec<NumberedSource>,
     pub(super) count: u32,
 }
 
-pub(super) struct JoinedSource {
+/// The rows that one source has of a batch.
+pub(super) struct NumberedSource {
     pub(super) found: SourceParts,
     /// The span number of the first row of each part.
     first_spans: Vec<u32>,
 }
 
-impl JoinedSpans {
-    /// Joins the traces of a table that have these numbers. `row_counts` has an entry for each trace of the table.
+impl NumberedSpans {
+    /// Numbers the spans of those traces of a table that have these numbers. `row_counts` has an entry for each trace of the table.
     pub(super) fn new(table: &TraceTable, numbers: Range<u32>, row_counts: &[u32]) -> Self {
         let mut count = 0;
         let mut traces = Vec::new();
@@ -46,7 +48,7 @@ impl JoinedSpans {
                 let first_spans = parts.iter().map(take_numbers).collect();
                 let source = found.source.clone();
                 let found = SourceParts { source, parts };
-                sources.push(JoinedSource { found, first_spans });
+                sources.push(NumberedSource { found, first_spans });
             }
         }
         Self { traces, sources, count }
@@ -60,15 +62,15 @@ impl JoinedSpans {
         spans: &RowSet,
     ) -> Result<[Vec<u64>; 2], StorageError> {
         let mut columns = fields.map(|_| vec![0; self.count as usize]);
-        for joined in &self.sources {
-            let rows = joined.rows_of(spans);
+        for numbered in &self.sources {
+            let rows = numbered.rows_of(spans);
             if rows.is_empty() {
                 continue;
             }
-            joined.found.read(query, |source| {
+            numbered.found.read(query, |source| {
                 for (field, column) in fields.iter().zip(&mut columns) {
                     let by_row = numbers_by_row(source, *field, &rows)?;
-                    for (part, first) in joined.found.parts.iter().zip(&joined.first_spans) {
+                    for (part, first) in numbered.found.parts.iter().zip(&numbered.first_spans) {
                         let numbers = &by_row[part.rows.start as usize..part.rows.end as usize];
                         column[*first as usize..][..numbers.len()].copy_from_slice(numbers);
                     }
@@ -80,7 +82,7 @@ impl JoinedSpans {
     }
 }
 
-impl JoinedSource {
+impl NumberedSource {
     /// Adds the numbers of `rows` to `spans`.
     pub(super) fn add_spans(&self, rows: &RowSet, spans: &mut RowSet) {
         for (part, first) in self.found.parts.iter().zip(&self.first_spans) {
