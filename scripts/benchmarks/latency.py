@@ -3,7 +3,6 @@
 import json
 import statistics
 import time
-from collections.abc import Callable
 
 from . import loads, queries
 from .clients import connect, request_on
@@ -112,10 +111,7 @@ def comparisons(time_range: TimeRange, roots: list[str], other_name: str) -> dic
             traceql(f"{caller} | count_over_time()"),
             None,
         ),
-        **{
-            f"TraceQL: `rootName` of {label} / `name`": root_and_span(f'{{rootName="{name}"}}')
-            for label, name in names.items()
-        },
+        **{f"TraceQL: `rootName` of {label} / `name`": root_and_span(f'{{rootName="{name}"}}') for label, name in names.items()},
         "TraceQL: `rootName` and an error / `name`": root_and_span(f'{{rootName="{roots[-1]}" && status=error}}'),
         "TraceQL: `compare()` / LogsQL's `differences`": (
             traceql("{} | compare({status=error})"),

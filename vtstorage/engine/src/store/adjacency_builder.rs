@@ -72,8 +72,7 @@ impl AdjacencyBuilder {
         self.restore();
         background::lower_thread_priority();
         while self.signal.wait(ROUND_INTERVAL) {
-            let pending_blocks = self.run_round();
-            metrics::gauge!("vt_trace_join_pending_blocks").set(pending_blocks as f64);
+            self.run_round();
         }
     }
 
@@ -85,15 +84,20 @@ impl AdjacencyBuilder {
         self.signal.stop();
     }
 
-    /// Joins blocks, newest first. Returns the number of those that remain.
-    pub(crate) fn run_round(&self) -> usize {
+    /// Returns the number of blocks that are not joined.
+    pub(crate) fn pending_blocks(&self) -> usize {
+        let adjacency = self.blocks.adjacency();
+        let partitions = self.blocks.partitions();
+        partitions.values().map(|view| adjacency.unjoined(view).count()).sum()
+    }
+
+    /// Joins blocks, newest first.
+    pub(crate) fn run_round(&self) {
         let mut saved = self.saved.lock();
         let saved = saved.get_or_insert_with(|| self.load());
         let started = Instant::now();
-        let steps = self.plan_steps();
-        let mut pending_blocks = steps.iter().map(|(_, blocks)| blocks.len()).sum();
         let mut failed_day = None;
-        for (day, blocks) in steps {
+        for (day, blocks) in self.plan_steps() {
             if started.elapsed() >= ROUND_INTERVAL || self.signal.is_stopped() {
                 break;
             }
@@ -102,13 +106,9 @@ impl AdjacencyBuilder {
                 continue;
             }
             let (joined, traces) = self.read_traces(day, &blocks);
-            let block_count = joined.len();
             let trace_count: usize = traces.values().map(Vec::len).sum();
             match self.join(day, joined, traces) {
-                Ok(()) => {
-                    pending_blocks -= block_count;
-                    saved.unsaved_traces += trace_count;
-                }
+                Ok(()) => saved.unsaved_traces += trace_count,
                 Err(error) => {
                     tracing::debug!(%error, %day, "cannot look up the traces of new blocks");
                     failed_day = Some(day);
@@ -119,7 +119,6 @@ impl AdjacencyBuilder {
         if let Err(error) = self.save(saved) {
             tracing::debug!(%error, "cannot record which blocks share traces");
         }
-        pending_blocks
     }
 
     /// Divides the blocks that are not joined into steps. It returns only ids, so that no block is kept from deletion.

@@ -275,7 +275,10 @@ pub(crate) fn restore_adjacency(engine: &Engine) {
 /// Joins all blocks now.
 #[cfg(test)]
 pub(crate) fn join_all_blocks(engine: &Engine) {
-    while engine.inner.adjacency_builder.run_round() > 0 {}
+    let builder = &engine.inner.adjacency_builder;
+    while builder.pending_blocks() > 0 {
+        builder.run_round();
+    }
 }
 
 /// Copies a directory recursively. A copy of a running store looks like the store of a killed process.

@@ -145,6 +145,10 @@ impl StoreInner {
         gauge("vt_cache_bytes", stats.cached_bytes as f64);
         gauge("vt_seen_requests", stats.seen_requests as f64);
         gauge("vt_damaged_blocks", self.blocks.corruption().count() as f64);
+        gauge(
+            "vt_trace_join_pending_blocks",
+            self.adjacency_builder.pending_blocks() as f64,
+        );
         let trash = self.trash_stats().unwrap_or_default();
         gauge("vt_bin_spans", trash.spans as f64);
         gauge("vt_bin_bytes", trash.bytes as f64);
