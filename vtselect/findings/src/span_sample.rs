@@ -22,8 +22,8 @@ use common_plan::query::trace_sample::{self, HASH_RANGES};
 const AGE_PER_PERIOD_LENGTH: [u64; 2] = [6, 3];
 /// The blocks at both ends of a window also have about this many spans outside of it.
 const SPANS_AROUND_WINDOW: f64 = 130_000.0;
-/// A sample is not thinned to fewer matching spans than this.
-const MIN_THINNED_SPANS: f64 = 10_000.0;
+/// A sample keeps enough traces for this many matching spans, if its windows have them.
+const MIN_MATCHING_SPANS: f64 = 10_000.0;
 /// The mean weight is read from windows with this many weighted spans.
 const MAX_WEIGHED_SPANS: f64 = 20_000.0;
 
@@ -216,7 +216,7 @@ impl SpanSample {
     pub(super) fn thin(self, max_spans: f64) -> Self {
         let read = self.windows.iter().map(TimeWindow::spans_read).sum();
         let matching = self.windows.iter().map(|window| window.spans).sum();
-        let traces = TraceShare::to_reduce(read, max_spans).max(TraceShare::to_reduce(matching, MIN_THINNED_SPANS));
+        let traces = TraceShare::to_reduce(read, max_spans).max(TraceShare::to_reduce(matching, MIN_MATCHING_SPANS));
         Self { traces, ..self }
     }
 
