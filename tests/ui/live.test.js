@@ -12,13 +12,13 @@ before(async () => void (browser = await openBrowser()));
 after(() => browser.close());
 
 /** Sends a span every 50 ms until it is stopped. @param {string} service */
-function streamSpans(service) {
+function streamSpans(service, ageMs = 0) {
   let isOn = true;
   let sent = 0;
   const ended = (async () => {
     while (isOn) {
       const [trace, id] = [randomBytes(16).toString('hex'), randomBytes(8).toString('hex')];
-      await send(server, [{ trace, id, service, name: `span ${(sent += 1)}`, kind: 2, start: Date.now(), duration: 1 }]);
+      await send(server, [{ trace, id, service, name: `span ${(sent += 1)}`, kind: 2, start: Date.now() - ageMs, duration: 1 }]);
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
   })();
@@ -53,6 +53,14 @@ test('moving the focus out of a row shows the buffered spans', async (context) =
   const shown = await rows.count();
   await page.getByRole('button', { name: 'Pause' }).focus();
   await rows.nth(shown).waitFor();
+});
+
+test('the warning about late spans fits a phone', async (context) => {
+  const spans = streamSpans('late', 20_000);
+  context.after(spans.end);
+  const page = await browser.page('live?q=%22resource_attr:service.name%22:=late', { width: 390 });
+  await page.getByText(/^These spans ended/).waitFor();
+  assert.equal(await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth), 0);
 });
 
 test('no span is listed twice after a reconnect', async () => {
