@@ -3,6 +3,7 @@
 //! [`QueryLanguage`] only guesses the language of a rejected query.
 
 mod admission;
+mod all_copies;
 pub mod checks;
 pub mod cluster;
 mod concurrency;
@@ -25,6 +26,7 @@ mod time_param;
 pub mod windows;
 
 pub use admission::AdmissionPermit;
+pub use all_copies::AllCopiesSource;
 pub use concurrency::PlanConcurrency;
 pub use downsampling_client::{DownsamplingClient, StoreDownsamplingReport};
 pub use language::QueryLanguage;

@@ -11,6 +11,7 @@
 //! | `attempt` | Queries one node |
 //! | `hedge`, `latency` | Query other replicas if a node is late, and find persistently slow nodes |
 //! | `usage` | Queries every node for its storage usage |
+//! | `every_replica` | Queries every replica, for the search of an erasure |
 //! | `response_buffer` | Buffers a node's response until it is accepted |
 //! | `turns` | Limits the number of responses with groups that are held at a time |
 //! | `zone` | Prefers replicas in the zone of this node |
@@ -21,6 +22,7 @@
 //! | `unavailable` | Explains why data cannot be read |
 
 mod attempt;
+mod every_replica;
 mod extent_reader;
 mod health;
 mod hedge;
@@ -28,7 +30,7 @@ mod latency;
 mod plans;
 mod response_buffer;
 mod search;
-mod sent_rows;
+pub(super) mod sent_rows;
 mod source;
 #[cfg(test)]
 mod tests;

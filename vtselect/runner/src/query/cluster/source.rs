@@ -1,5 +1,6 @@
 //! The entry point of cluster queries: a [`SpanSource`] backed by the storage nodes.
 
+use super::every_replica;
 use super::extent_reader::{ExtentReader, FanoutContext};
 use super::health::NodeHealthTracker;
 use super::hedge::HedgeBudget;
@@ -10,6 +11,7 @@ use super::search::{search, slots_of_traces};
 use super::turns::ResponseTurns;
 use super::usage;
 use super::whole_traces;
+use crate::query::AllCopiesSource;
 use common_cluster::{ClusterView, DEFAULT_SLOW_NODE_THRESHOLD_MILLIS, Extent};
 use common_macros::boxed_async;
 use common_plan::contract::{CaveatReason, QueryContext, QueryError, QueryResultStream, SpanSource};
@@ -22,7 +24,8 @@ use tokio::task::JoinSet;
 
 /// Runs queries by fanning out to the storage nodes of a cluster. Each span is read from exactly one node. If some data
 /// cannot be read, the result is [partial](QueryContext::is_partial) if that is allowed, and otherwise the query fails
-/// as [unavailable](QueryError::Unavailable).
+/// as [unavailable](QueryError::Unavailable). Only the search of an erasure reads every replica.
+#[derive(Clone)]
 pub struct ClusterSource {
     view: Arc<dyn ClusterView>,
     health: Arc<NodeHealthTracker>,
@@ -71,6 +74,41 @@ impl ClusterSource {
 #[boxed_async]
 impl SpanSource for ClusterSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
+        if !context.is_for_erasure() {
+            return self.start(plan, context, ReplicaChoice::One).await;
+        }
+        let source = AllCopiesSource {
+            primary: Arc::new(ReplicaSource(self.clone(), ReplicaChoice::One)),
+            copies: vec![Arc::new(ReplicaSource(self.clone(), ReplicaChoice::Every))],
+        };
+        source.query(plan, context).await
+    }
+}
+
+/// How many replicas of each span a plan reads.
+#[derive(Clone, Copy)]
+enum ReplicaChoice {
+    One,
+    Every,
+}
+
+/// A cluster with a fixed choice of replicas.
+struct ReplicaSource(ClusterSource, ReplicaChoice);
+
+#[boxed_async]
+impl SpanSource for ReplicaSource {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
+        self.0.start(plan, context, self.1).await
+    }
+}
+
+impl ClusterSource {
+    async fn start(
+        &self,
+        plan: QueryPlan,
+        context: QueryContext,
+        replicas: ReplicaChoice,
+    ) -> Result<QueryResultStream, QueryError> {
         context.check()?;
         plan.check()?;
         if self.view.omits_other_clusters() {
@@ -106,7 +144,11 @@ impl SpanSource for ClusterSource {
         let mut task = JoinSet::new();
         task.spawn(async move {
             let output = fanout.output.clone();
-            if let Err(error) = execute(fanout, plan, extent).await {
+            let outcome = match replicas {
+                ReplicaChoice::One => execute(fanout, plan, extent).await,
+                ReplicaChoice::Every => every_replica::execute(fanout, plan, extent).await,
+            };
+            if let Err(error) = outcome {
                 // The receiver may already be gone.
                 let _ = output.send(Err(error), None).await;
             }

@@ -3,6 +3,7 @@
 
 mod any_faults;
 mod crossing;
+mod erasure;
 mod fake;
 mod faults;
 mod missing;
