@@ -127,6 +127,29 @@ test('a filter erases only the listed data unless it is widened, and nothing tha
   assert.deepEqual(await Promise.all(remaining.map(countSpans)), [0, 2, 2]);
 });
 
+test('the commands for a federation member appear once the local erasure is confirmed', async (context) => {
+  const file = join(folder, 'federation.toml');
+  await writeFile(file, `[[member]]\nname = "eu"\nurls = ["${server.url}"]\n`);
+  const us = await startServer([`--federation.config=${file}`], join(folder, 'us'));
+  const ownBrowser = await openBrowser();
+  context.after(() => ownBrowser.close(us));
+  const spans = trace(7, 'joe');
+  await Promise.all([send(us.url, spans.slice(0, 1)), send(server.url, spans.slice(1))]);
+  const page = await ownBrowser.page(`${us.url}/ui/trace/${id(7)}`, { mayFail: true });
+  await page.getByRole('button', { name: 'Erase…' }).click();
+  const dialog = page.getByRole('dialog', { name: /^Erase/ });
+  await dialog.getByLabel('token').fill(await readFile(join(folder, 'us', 'operator.token'), 'utf8'));
+  await dialog.getByRole('button', { name: 'Count' }).click();
+  await dialog.getByText('has 1 matching trace').waitFor();
+  const command = dialog.getByText(`vtctl --addr=${server.url} erase --tenant=0:0 traces --ids=${id(7)} --yes`);
+  assert.equal(await command.count(), 0);
+  await dialog.getByLabel('type the number').fill('1');
+  await dialog.getByRole('button', { name: 'Erase', exact: true }).click();
+  await dialog.getByText('Erased 1 trace with 1 span').waitFor();
+  await command.waitFor();
+  await assertAccessible(page);
+});
+
 test('erasure is offered only with the permission, and not without a filter or with pipes', async (context) => {
   const file = join(folder, 'users.toml');
   await writeFile(file, user('ann', ['select', 'erase']) + user('bob', ['select', 'admin']));

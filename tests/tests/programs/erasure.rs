@@ -90,6 +90,34 @@ fn erasure_requires_the_exact_count_and_spans_can_be_restored_from_the_saved_fil
 }
 
 #[test]
+fn named_traces_get_tombstones_even_if_they_are_not_found() {
+    let server = ServerOptions::default().start();
+    send(&server, 1, now());
+    run_vtctl_ok(&server, &["erase", "traces", "--trace=1,2", "--count=1", "--yes"]);
+    let record = server.get_json("/select/erase/1");
+    assert_eq!([&record["count"], &record["entries"]], [1, 2]);
+
+    assert!(run_vtctl_ok(&server, &["erase", "traces", "--trace=3,4", "--yes"]).contains("--count 0 --yes"));
+    run_vtctl_ok(&server, &["erase", "traces", "--trace=3", "--count=0", "--yes"]);
+    run_vtctl_ok(&server, &erase_command(&["--count=0", "--yes"]));
+    let (status, _) = server.admin_request("/select/erase", FORM, b"what=spans&query=kind:2&count=0");
+    assert_eq!(status, 400);
+    assert_eq!(server.get_json("/select/erase")["orders"].as_array().unwrap().len(), 2);
+
+    let ids = format!("--ids={:032x}", 4);
+    for incomplete in [
+        &[&ids, "--yes"][..],
+        &[&ids, "--tenant=0"],
+        &["--ids=4", "--tenant=0", "--yes"],
+    ] {
+        let rejected = run_vtctl(&server, &[&["erase", "traces"], incomplete].concat());
+        assert!(!rejected.status.success(), "{rejected:?}");
+    }
+    (1..=4).for_each(|trace| send(&server, trace, now()));
+    assert_eq!(span_kinds(&server), "23");
+}
+
+#[test]
 fn erasure_covers_the_trash_and_respects_the_time_range() {
     let server = ServerOptions::default().flag("--retentionPeriod=30d").start();
     let start = now();

@@ -15,6 +15,7 @@ mod cluster_tls;
 mod cross_origin;
 mod erasure;
 mod error_codes;
+mod federated_erasure;
 mod genai;
 mod help;
 mod import;

@@ -31,7 +31,8 @@ pub(super) enum EraseAction {
     },
     /// List the tenant's erasure requests with their number, time, user, reason, size and state
     List,
-    /// Show an erasure request and the progress of each node: erasing, done or down
+    /// Show an erasure request and the progress of each node: erasing, done or down. Also prints the commands for the
+    /// archive and the federation members that still have its data
     Show { number: u64 },
     /// Remove a request's tombstones, so that its spans are accepted again. Restores nothing. Needs --yes
     Withdraw {
@@ -80,4 +81,8 @@ pub(super) struct EraseFilterArguments {
     /// Comma-separated trace ids, or - for the standard input
     #[arg(long, value_name = "IDS")]
     pub(super) trace: Option<String>,
+    /// Traces or spans that an erasure in another deployment has selected, as it printed them. Needs --yes and a
+    /// numeric --tenant, but no --count
+    #[arg(long, value_name = "IDS", conflicts_with_all = ["start", "end", "count", "save"])]
+    pub(super) ids: Option<String>,
 }

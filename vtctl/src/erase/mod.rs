@@ -3,6 +3,7 @@
 
 mod arguments;
 mod responses;
+mod uncovered;
 
 pub(crate) use arguments::EraseArguments;
 
@@ -10,7 +11,7 @@ use super::connection::NodeHttpClient;
 use super::requests::{self, NodeRequestError, percent_encode};
 use super::tenant::TenantRef;
 use arguments::{EraseAction, EraseSelection};
-use common_model::erasure::{ErasureList, InvalidErasureList};
+use common_model::erasure::{AttributeOwner, ErasureList, ErasureTarget, InvalidErasureList};
 use common_server::api::erasure::{
     ErasureEstimate, ErasureProgressState, ErasureRequestsResponse, ErasureStatusResponse, UncoveredCopies,
 };
@@ -66,26 +67,22 @@ pub(crate) struct EraseCommand<'a, W> {
 
 impl<W: Write> EraseCommand<'_, W> {
     pub(crate) async fn run(mut self, arguments: &EraseArguments) -> Result<(), EraseCommandError> {
+        let tenant = arguments.tenant.as_ref();
         match &arguments.action {
-            EraseAction::Traces(selection) => {
-                self.erase(encode_form(selection, [("what", Some("traces"))])?, selection)
-                    .await
-            }
-            EraseAction::Spans(selection) => {
-                self.erase(encode_form(selection, [("what", Some("spans"))])?, selection)
-                    .await
-            }
+            EraseAction::Traces(selection) => self.erase(ErasureTarget::Traces, selection, tenant).await,
+            EraseAction::Spans(selection) => self.erase(ErasureTarget::Spans, selection, tenant).await,
             EraseAction::Attribute {
                 key,
                 level,
                 choice: selection,
             } => {
-                let target = [
-                    ("what", Some("attribute")),
-                    ("key", Some(key)),
-                    ("level", level.as_deref()),
-                ];
-                self.erase(encode_form(selection, target)?, selection).await
+                // The parser has checked the name.
+                let level = level.as_deref().and_then(AttributeOwner::from_name);
+                let target = ErasureTarget::Attribute {
+                    level: level.unwrap_or(AttributeOwner::Span),
+                    key: key.clone(),
+                };
+                self.erase(target, selection, tenant).await
             }
             EraseAction::List => self.list().await,
             EraseAction::Show { number } => self.show(*number).await,
@@ -97,7 +94,7 @@ impl<W: Write> EraseCommand<'_, W> {
                 if arguments.tenant.is_none() {
                     self.client.set_tenant(Some(TenantRef::Id(list.tenant())));
                 }
-                self.reapply(&list).await
+                self.reapply(&list, None).await
             }
         }
     }
@@ -148,7 +145,29 @@ impl<W: Write> EraseCommand<'_, W> {
 
     async fn show(&mut self, number: u64) -> Result<(), EraseCommandError> {
         let response = self.get(&format!("/{number}")).await?;
-        self.print(&response, write_status).map(drop)
+        let path = format!("{BASE_PATH}/{number}/uncovered");
+        let uncovered = match requests::get_with_timeout(self.client, self.addrs, &path, REQUEST_TIMEOUT).await {
+            Ok(uncovered) => serde_json::from_str(&uncovered)?,
+            // The request has ended, or the node runs an older release.
+            Err(NodeRequestError::Rejected { status: 404, .. }) => UncoveredCopies::default(),
+            Err(error) => {
+                print_status(&format!("Warning: other deployments were not checked: {error}"));
+                UncoveredCopies::default()
+            }
+        };
+        self.print_record(response, uncovered).map(drop)
+    }
+
+    fn print_record(
+        &mut self,
+        mut response: String,
+        uncovered: UncoveredCopies,
+    ) -> Result<ErasureStatusResponse, EraseCommandError> {
+        if uncovered != UncoveredCopies::default() {
+            let record: ErasureStatusResponse = serde_json::from_str(&response)?;
+            response = serde_json::to_string(&ErasureStatusResponse { uncovered, ..record })?;
+        }
+        self.print(&response, write_status)
     }
 
     async fn list(&mut self) -> Result<(), EraseCommandError> {
@@ -166,12 +185,37 @@ impl<W: Write> EraseCommand<'_, W> {
         Ok(())
     }
 
-    async fn erase(&mut self, form: String, selection: &EraseSelection) -> Result<(), EraseCommandError> {
-        self.fetch_requests().await?;
+    async fn erase(
+        &mut self,
+        target: ErasureTarget,
+        selection: &EraseSelection,
+        tenant: Option<&TenantRef>,
+    ) -> Result<(), EraseCommandError> {
+        let Some(ids) = &selection.filter.ids else {
+            return self.erase_by_filter(encode_form(selection, &target)?, selection).await;
+        };
+        let Some(TenantRef::Id(tenant)) = tenant else {
+            return Err(EraseCommandError::Other(
+                "--ids needs a tenant id, such as --tenant 0:0".to_owned(),
+            ));
+        };
+        let list = ErasureList::from_ids(*tenant, target, ids).ok_or_else(|| {
+            EraseCommandError::Other("--ids is invalid: copy the whole command that the erasure printed".to_owned())
+        })?;
+        self.reapply(&list, selection.reason.as_deref()).await
+    }
+
+    async fn erase_by_filter(&mut self, form: String, selection: &EraseSelection) -> Result<(), EraseCommandError> {
+        match self.fetch_requests().await {
+            // A node that only federates has no requests, but can count. Other causes also fail the count.
+            Ok(_) | Err(EraseCommandError::Request(NodeRequestError::Rejected { status: 502, .. })) => {}
+            Err(error) => return Err(error),
+        }
         let response = self.post("/count", &form).await?;
         let ErasureEstimate { counts, list, .. } = serde_json::from_str(&response)?;
         let count = counts.count;
-        if !self.yes || selection.count != Some(count) || count == 0 {
+        let is_empty = count == 0 && counts.entries == 0;
+        if !self.yes || selection.count != Some(count) || is_empty {
             self.print(&response, write_estimate)?;
             return match selection.count {
                 None | Some(0) if count == 0 => Ok(()),
@@ -221,11 +265,7 @@ impl<W: Write> EraseCommand<'_, W> {
                 Err(_) => {}
             }
         }
-        if uncovered != UncoveredCopies::default() {
-            record.uncovered = uncovered;
-            response = serde_json::to_string(&record)?;
-        }
-        self.print(&response, write_status)?;
+        let record = self.print_record(response, uncovered)?;
         match record.nodes.iter().find(|node| node.error.is_some()) {
             Some(node) => Err(EraseCommandError::Other(format!(
                 "the erasure is incomplete, because a node reported an error: {}",
@@ -252,16 +292,16 @@ impl<W: Write> EraseCommand<'_, W> {
         self.print(&response, write_status).map(drop)
     }
 
-    async fn reapply(&mut self, list: &ErasureList) -> Result<(), EraseCommandError> {
+    async fn reapply(&mut self, list: &ErasureList, reason: Option<&str>) -> Result<(), EraseCommandError> {
         if !self.yes {
             let entries = list.len();
             let traces = list.traces().len();
             let tenant = list.tenant();
             print_status(&format!(
-                "The file has {entries} entries for {traces} traces of tenant {tenant}."
+                "The list has {entries} entries for {traces} traces of tenant {tenant}."
             ));
             return Err(EraseCommandError::NotConfirmed(
-                "The data listed in the file will be erased.",
+                "The listed data will be erased.",
                 "--yes".to_owned(),
             ));
         }
@@ -269,7 +309,7 @@ impl<W: Write> EraseCommand<'_, W> {
         // Submit all parts before waiting, so that nodes can process them in one erasure pass.
         let mut submitted = Vec::new();
         for part in list.split(ENTRIES_PER_REQUEST) {
-            submitted.push(self.post("/again", &part.to_text()).await?);
+            submitted.push(self.post("/again", &part.to_text_with_reason(reason)).await?);
         }
         for response in submitted {
             self.wait_for_completion(response).await?;
@@ -284,10 +324,16 @@ pub(crate) fn print_status(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }
 
-fn encode_form<const N: usize>(
-    selection: &EraseSelection,
-    target: [(&str, Option<&str>); N],
-) -> Result<String, io::Error> {
+fn encode_form(selection: &EraseSelection, target: &ErasureTarget) -> Result<String, io::Error> {
+    let target = match target {
+        ErasureTarget::Traces => vec![("what", Some("traces"))],
+        ErasureTarget::Spans => vec![("what", Some("spans"))],
+        ErasureTarget::Attribute { level, key } => vec![
+            ("what", Some("attribute")),
+            ("key", Some(key.as_str())),
+            ("level", Some(level.name())),
+        ],
+    };
     let filter = &selection.filter;
     let filters = [
         ("q", &filter.traceql),

@@ -1,12 +1,13 @@
 //! The human-readable form of erasure counts and erasure requests.
 
+use super::uncovered::{MemberCommands, write_uncovered};
 use common_server::api::erasure::{
     AffectedSnapshot, BackupExposure, ErasureCounts, ErasureEstimate, ErasureProgressState, ErasureStatusResponse,
-    NodeErasureStatus, UncoveredCopies,
+    NodeErasureStatus,
 };
 use std::io::{self, Write};
 
-fn pluralize(number: u64, noun: &str) -> String {
+pub(super) fn pluralize(number: u64, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
@@ -60,43 +61,21 @@ fn write_backups(out: &mut impl Write, exposure: &BackupExposure, count: u64) ->
     Ok(())
 }
 
-fn write_uncovered(out: &mut impl Write, uncovered: &UncoveredCopies, counts: &ErasureCounts) -> io::Result<()> {
-    if let Some(archive) = &uncovered.archive {
-        let noun = if counts.what == "traces" {
-            "matching trace"
-        } else {
-            "matching span"
-        };
-        let error = archive.error.as_deref().unwrap_or_default();
-        match archive.count {
-            Some(0) => writeln!(out, "The archive has no matches.")?,
-            Some(count) => writeln!(out, "The archive has {}.", pluralize(count, noun))?,
-            None => writeln!(out, "Warning: the archive was not checked: {error}.")?,
-        }
-        if let Some(command) = &archive.command {
-            writeln!(
-                out,
-                "This erasure does not change the archive. Run with the archive's credentials:"
-            )?;
-            writeln!(out, "  {command}")?;
-        }
-    }
-    if !uncovered.uncovered_members.is_empty() {
-        let members = uncovered.uncovered_members.join(", ");
-        writeln!(
-            out,
-            "This erasure does not cover these federation members: {members}. Repeat it in each of them."
-        )?;
-    }
-    Ok(())
-}
-
 pub(super) fn write_estimate(out: &mut impl Write, estimate: &ErasureEstimate) -> io::Result<()> {
     if estimate.counts.count == 0 {
-        writeln!(out, "No stored data matches.")?;
+        let has_others = estimate.uncovered.archive.is_some() || !estimate.uncovered.members.is_empty();
+        let place = if has_others { " in this deployment" } else { "" };
+        writeln!(out, "No stored data matches{place}.")?;
+        if estimate.counts.entries > 0 {
+            writeln!(
+                out,
+                "To record the ids here, and to erase spans of them that are in transit or on a node that is down, run \
+                 again with --count 0 --yes."
+            )?;
+        }
         write_snapshots(out, &estimate.snapshots)?;
         write_backups(out, &estimate.exposure, 0)?;
-        return write_uncovered(out, &estimate.uncovered, &estimate.counts);
+        return write_uncovered(out, &estimate.uncovered, &estimate.counts, MemberCommands::Shown);
     }
     writeln!(out, "Found {}. Example traces:", format_counts(&estimate.counts))?;
     estimate.examples.iter().try_for_each(|id| writeln!(out, "  {id}"))?;
@@ -116,7 +95,7 @@ pub(super) fn write_estimate(out: &mut impl Write, estimate: &ErasureEstimate) -
     }
     write_snapshots(out, &estimate.snapshots)?;
     write_backups(out, &estimate.exposure, estimate.counts.count)?;
-    write_uncovered(out, &estimate.uncovered, &estimate.counts)
+    write_uncovered(out, &estimate.uncovered, &estimate.counts, MemberCommands::Withheld)
 }
 
 /// True if all responding nodes have erased what they can, and the rest requires `vtctl bucket take-over`.
@@ -166,7 +145,7 @@ pub(super) fn write_status(out: &mut impl Write, record: &ErasureStatusResponse)
     }
     write_snapshots(out, &record.snapshots)?;
     write_backups(out, &record.exposure, record.counts.count)?;
-    write_uncovered(out, &record.uncovered, &record.counts)
+    write_uncovered(out, &record.uncovered, &record.counts, MemberCommands::Shown)
 }
 
 pub(super) fn format_node(node: &NodeErasureStatus) -> String {

@@ -1,12 +1,10 @@
 //! Handlers for the endpoints under `/select/erase`.
 
-use super::request::{
-    self, CONFIRMATION_PARAMS, ConfirmedErasureForm, ErasureCaller, ErasureForm, ErasureParams, WithdrawalForm,
-};
+use super::request::{self, CONFIRMATION_PARAMS, ConfirmedErasureForm, ErasureCaller, ErasureForm, WithdrawalForm};
 use super::response::{backup_exposure, estimate, request_status, status_without_backups};
 use super::selection::{ErasureSelection, SelectionMode, SerializedErasureList};
-use super::stores::{StoreErasureView, unavailable};
-use super::uncovered::ErasureInput;
+use super::stores::{ClusterErasureView, StoreErasureView, unavailable};
+use super::uncovered::SelectedData;
 use super::{EraseApi, ErasureApiError};
 use axum::Json;
 use axum::extract::{Path, Request, State};
@@ -14,11 +12,14 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::response::IntoResponse;
+use bytes::Bytes;
 use common_cluster::{ErasureId, ErasureRecord, ErasureRequest};
 use common_model::erasure::ErasureList;
 use common_model::time::UnixNanos;
 use common_server::access::{Permission, Principal};
-use common_server::api::erasure::{ErasureEstimate, ErasureRequestsResponse, ErasureStatusResponse};
+use common_server::api::erasure::{
+    BackupExposure, ErasureEstimate, ErasureRequestsResponse, ErasureStatusResponse, UncoveredCopies,
+};
 use common_server::audit::AuditContext;
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
@@ -37,7 +38,7 @@ const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Reports what an erasure request would erase.
 ///
-/// This dry run changes nothing. It is never partial: it fails with 502 if any spans are unreadable.
+/// This dry run changes nothing. It fails with 502 if any spans of this deployment have no readable replica.
 #[utoipa::path(
     post,
     path = "/select/erase/count",
@@ -56,11 +57,27 @@ pub(super) async fn count(
 ) -> Result<Json<ErasureEstimate>, ErasureApiError> {
     AuditContext::from_extensions(request.extensions()).mark_read_only();
     let (caller, params, form) = request::read_form(request, &[]).await?;
-    let stores = api.client.fetch_reports().await?;
-    let exposure = backup_exposure(None, &stores).await;
-    let (selection, list) = api.build_list(&caller, &params).await?;
-    let uncovered = api.find_uncovered(&caller, ErasureInput::Filter(&params, &form)).await;
-    Ok(Json(estimate(&selection, list, &stores, exposure, uncovered)))
+    let scope = api.open_scope(&caller).await?;
+    let mut stores = ClusterErasureView(Vec::new());
+    let mut exposure = BackupExposure::default();
+    if scope.has_own_storage() {
+        stores = api.client.fetch_reports().await?;
+        exposure = backup_exposure(None, &stores).await;
+    }
+    let selected = api.build_list(&caller, &scope, &params).await?;
+    let data = SelectedData {
+        list: selected.list.clone(),
+        reason: &params.reason,
+        form: Some(&form),
+    };
+    let mut uncovered = api.find_uncovered(&caller, &scope, &data).await;
+    uncovered.search_warnings.clone_from(&selected.warnings);
+    let mut estimate = estimate(&selected, &stores, exposure, uncovered);
+    if !scope.has_own_storage() {
+        // No request can be submitted here.
+        estimate.counts.entries = 0;
+    }
+    Ok(Json(estimate))
 }
 
 /// Returns the spans that an erasure request would delete or modify.
@@ -88,7 +105,8 @@ pub(super) async fn spans(State(api): ErasureApiState, request: Request) -> Resu
         ));
     }
     let (caller, params, _) = request::read_form(request, &[]).await?;
-    let candidates = Arc::new(api.find_matches(&caller, &params).await?);
+    let scope = api.open_scope(&caller).await?;
+    let candidates = api.find_matches(&scope.widen(&caller), &params).await?.list;
     let (_, json) = api
         .select(
             &caller,
@@ -122,34 +140,48 @@ pub(super) async fn submit(
 ) -> Result<Json<ErasureStatusResponse>, ErasureApiError> {
     let (caller, erase_params, params) = request::read_form(request, &CONFIRMATION_PARAMS).await?;
     let count = params.get("count").and_then(|count| count.parse::<usize>().ok());
-    let count = count.filter(|count| *count > 0).ok_or_else(|| {
-        ErasureApiError::bad_request(
-            "count must be greater than 0 and equal to the count returned by POST /select/erase/count",
-        )
+    let count = count.ok_or_else(|| {
+        ErasureApiError::bad_request("count must be equal to the count returned by POST /select/erase/count")
     })?;
-    let (selection, list) = api.build_list(&caller, &erase_params).await?;
+    let scope = api.open_scope(&caller).await?;
+    let selected = api.build_list(&caller, &scope, &erase_params).await?;
     let conflict = |message: String| {
         Err(ErasureApiError::new(
             StatusCode::CONFLICT,
             format!("nothing was erased: {message}"),
         ))
     };
-    if list.entries != count {
+    if selected.stored.list.len() != count {
         return conflict(format!(
             "the count is now {}, not {count}. Count again; if matching spans are still arriving, set an end time",
-            list.entries
+            selected.stored.list.len()
         ));
     }
     if params
         .get("list")
-        .is_some_and(|counted_sha256| counted_sha256 != list.sha256)
+        .is_some_and(|counted_sha256| counted_sha256 != selected.stored_sha256)
     {
         return conflict(
             "the count is the same, but the filter now matches different traces or spans. Count again".to_owned(),
         );
     }
-    api.submit_request(&caller, &selection, list, ErasureInput::Filter(&erase_params, &params))
-        .await
+    if selected.list.is_empty() {
+        return Err(ErasureApiError::bad_request(
+            "count must be greater than 0, because the filter matches nothing",
+        ));
+    }
+    let data = SelectedData {
+        list: selected.list,
+        reason: &erase_params.reason,
+        form: Some(&params),
+    };
+    let filter_sha256 = Some(erase_params.filter_sha256.clone());
+    let mut status = api
+        .submit_request(&caller, &selected.stored, &data, filter_sha256)
+        .await?;
+    status.uncovered = api.find_uncovered(&caller, &scope, &data).await;
+    status.uncovered.search_warnings = selected.warnings;
+    Ok(Json(status))
 }
 
 /// Resubmits an exported erasure list.
@@ -181,9 +213,9 @@ pub(super) async fn resubmit(
         "list",
     )
     .await?;
-    let candidates = tokio::task::spawn_blocking(move || ErasureList::parse(&text)).await;
-    let candidates = candidates.map_err(|error| ErasureApiError::internal(error.to_string()))?;
-    let candidates = Arc::new(candidates.map_err(|error| ErasureApiError::bad_request(error.to_string()))?);
+    let reason = ErasureList::parse_reason(&text);
+    let reason = request::parse_reason(reason.as_deref().unwrap_or("an exported list, ordered again"))?;
+    let candidates = parse_list(text).await?;
     if candidates.tenant() != caller.tenant {
         let message = format!(
             "the list belongs to tenant {}, not to tenant {}",
@@ -196,34 +228,38 @@ pub(super) async fn resubmit(
         return Err(ErasureApiError::bad_request("the list is empty"));
     }
     request::validate_target(candidates.target())?;
-    let full_list = candidates.clone();
-    let selected = api.select(&caller, candidates.clone(), SelectionMode::CountOnly, move |_| {
-        Ok(SerializedErasureList::from_list(&full_list))
-    });
-    let (selection, list) = selected.await?;
-    api.submit_request(&caller, &selection, list, ErasureInput::ExportedList(candidates))
-        .await
+    let scope = api.open_scope(&caller).await?;
+    let selected = api.select(&caller, candidates.clone(), SelectionMode::CountOnly, |_| Ok(()));
+    let (selection, ()) = selected.await?;
+    let data = SelectedData {
+        list: candidates,
+        reason: &reason,
+        form: None,
+    };
+    let mut status = api.submit_request(&caller, &selection, &data, None).await?;
+    status.uncovered = api.find_uncovered(&caller, &scope, &data).await;
+    Ok(Json(status))
+}
+
+async fn parse_list(text: Bytes) -> Result<Arc<ErasureList>, ErasureApiError> {
+    let list = tokio::task::spawn_blocking(move || ErasureList::parse(&text)).await;
+    let list = list.map_err(|error| ErasureApiError::internal(error.to_string()))?;
+    list.map(Arc::new)
+        .map_err(|error| ErasureApiError::bad_request(error.to_string()))
 }
 
 impl EraseApi {
-    async fn build_list(
-        &self,
-        caller: &ErasureCaller,
-        params: &ErasureParams,
-    ) -> Result<(ErasureSelection, SerializedErasureList), ErasureApiError> {
-        let candidates = Arc::new(self.find_matches(caller, params).await?);
-        let serialize = |selection: &ErasureSelection| Ok(SerializedErasureList::from_list(&selection.list));
-        self.select(caller, candidates, SelectionMode::CountOnly, serialize)
-            .await
-    }
-
+    /// Without a filter, the record has the hash of the list in its place.
     async fn submit_request(
         &self,
         caller: &ErasureCaller,
         selection: &ErasureSelection,
-        list: SerializedErasureList,
-        input: ErasureInput<'_>,
-    ) -> Result<Json<ErasureStatusResponse>, ErasureApiError> {
+        data: &SelectedData<'_>,
+        filter_sha256: Option<String>,
+    ) -> Result<ErasureStatusResponse, ErasureApiError> {
+        let list = data.list.clone();
+        let list = tokio::task::spawn_blocking(move || SerializedErasureList::from_list(&list)).await;
+        let list = list.map_err(|error| ErasureApiError::internal(error.to_string()))?;
         let stores = self.client.fetch_reports().await?;
         let active = stores.erasures().iter().filter(|erasure| erasure.is_active());
         let active_entries: u64 = active.map(|erasure| erasure.request.entries).sum();
@@ -235,10 +271,6 @@ impl EraseApi {
             );
             return Err(ErasureApiError::new(StatusCode::UNPROCESSABLE_ENTITY, message));
         }
-        let (reason, filter_sha256) = match &input {
-            ErasureInput::Filter(params, _) => (params.reason.clone(), params.filter_sha256.clone()),
-            ErasureInput::ExportedList(_) => ("an exported list, ordered again".to_owned(), list.sha256.clone()),
-        };
         let now = UnixNanos::now();
         let request = ErasureRequest {
             id: ErasureId(RandomState::new().hash_one(now.0)),
@@ -246,8 +278,8 @@ impl EraseApi {
             target: selection.list.target().clone(),
             user: caller.identity.user.as_deref().map(str::to_owned),
             requested_at: now.0 / 1_000_000_000,
-            reason,
-            filter_sha256,
+            reason: data.reason.to_owned(),
+            filter_sha256: filter_sha256.unwrap_or_else(|| list.sha256.clone()),
             list_sha256: list.sha256,
             entries: list.entries as u64,
             traces: selection.traces,
@@ -265,9 +297,7 @@ impl EraseApi {
             unavailable("the erasure request was submitted, but no storage node has reported its id yet")
         })?;
         log_erasure(submitted, caller, "erasure request submitted");
-        let mut status = request_status(submitted, &stores).await;
-        status.uncovered = self.find_uncovered(caller, input).await;
-        Ok(Json(status))
+        Ok(request_status(submitted, &stores).await)
     }
 }
 
@@ -380,13 +410,52 @@ pub(super) async fn export_list(
     let caller = ErasureCaller::from_parts(&parts)?;
     let stores = api.client.fetch_reports().await?;
     let erasure = stores.find_by_number(caller.tenant, &number)?;
+    let text = fetch_active_list(&stores, erasure).await?;
+    Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8")], text))
+}
+
+async fn fetch_active_list(stores: &ClusterErasureView, erasure: &ErasureRecord) -> Result<Bytes, ErasureApiError> {
     if !erasure.is_active() {
         return Err(ErasureApiError::not_found(
             "the erasure request is no longer active, and its list has been deleted",
         ));
     }
-    let text = stores.fetch_list(erasure.request.id).await?;
-    Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8")], text))
+    stores.fetch_list(erasure.request.id).await
+}
+
+/// Reports which other deployments still store data of an active request.
+///
+/// Looks up its ids in the archive and in the federation's members, and returns the commands that erase them there.
+#[utoipa::path(
+    get,
+    path = "/select/erase/{number}/uncovered",
+    operation_id = "get_uncovered_copies",
+    tag = "erasure",
+    params(TenantHeaders, ("number" = u64, Path, description = "The number of the erasure request.")),
+    responses(
+        (status = 200, description = "The matches in other deployments.", body = UncoveredCopies),
+        PlainTextErrors,
+        (status = 404, description = "The erasure request does not exist or is no longer active.", body = String),
+    )
+)]
+pub(super) async fn get_uncovered(
+    State(api): ErasureApiState,
+    Path(number): Path<String>,
+    parts: Parts,
+) -> Result<Json<UncoveredCopies>, ErasureApiError> {
+    let caller = ErasureCaller::from_parts(&parts)?;
+    let stores = api.client.fetch_reports().await?;
+    let erasure = stores.find_by_number(caller.tenant, &number)?;
+    let scope = api.open_scope(&caller).await?;
+    if !scope.has_others() {
+        return Ok(Json(UncoveredCopies::default()));
+    }
+    let data = SelectedData {
+        list: parse_list(fetch_active_list(&stores, erasure).await?).await?,
+        reason: &erasure.request.reason,
+        form: None,
+    };
+    Ok(Json(api.find_uncovered(&caller, &scope, &data).await))
 }
 
 /// Withdraws an erasure request, so that its spans are accepted again.

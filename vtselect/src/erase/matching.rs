@@ -10,33 +10,36 @@ use common_model::ids::TraceId;
 use common_model::span::SpanKind;
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
-use common_plan::contract::QueryError;
+use common_plan::contract::{CaveatReason, QueryError};
 use common_plan::query::scalar::format_rfc3339;
 use common_plan::query::traces::{MatchedSpan, SummariesQuery};
 use common_plan::query::{Column, SpanExpr, SpanField, TraceOrder};
+use std::sync::Arc;
 use tokio::runtime::Handle;
 use vtselect_logsql::ast::LogsqlFilter;
 use vtselect_logsql::exec::{ExecError, RowBlock, RowDemand};
 use vtselect_logsql::{ParseContext, parse_query, parse_user_filter};
-use vtselect_runner::query::{QueryRequest, QuerySession, ResultKind};
+use vtselect_runner::query::QuerySession;
 
 /// The LogsQL fields that together identify a span.
 const SPAN_IDENTITY_FIELDS: &str = "trace_id, span_id, kind, start_time_unix_nano, duration, name";
 
+/// The result of a filter.
+pub(super) struct FilterMatches {
+    pub(super) list: Arc<ErasureList>,
+    /// Reasons why the list may be incomplete.
+    pub(super) warnings: Vec<String>,
+}
+
 impl EraseApi {
-    /// Starts a query session that either sees everything on disk or fails. Partial results are not allowed, because
-    /// erasure cannot be guaranteed for data that could not be read.
+    /// Starts a query session that sees everything on disk, including the trash.
     pub(super) async fn begin_session(&self, caller: &ErasureCaller) -> Result<QuerySession, ErasureApiError> {
-        let request = QueryRequest {
-            caller: caller.identity.clone(),
-            text: "an erasure".to_owned(),
-            kind: ResultKind::Numbers,
-            allow_partial: Some(false),
-        };
-        let mut session = match &caller.archive {
-            Some(archive) => self.runner.begin_on(archive.clone(), caller.tenant, request).await?,
-            None => self.runner.begin(caller.tenant, None, request).await?,
-        };
+        let request = caller.query_request();
+        if let Some(source) = &caller.source {
+            // Such a source decides for each deployment whether it may be searched for an erasure.
+            return Ok(self.runner.begin_on(source.clone(), caller.tenant, request).await?);
+        }
+        let mut session = self.runner.begin(caller.tenant, None, request).await?;
         session.search_for_erasure();
         Ok(session)
     }
@@ -45,11 +48,16 @@ impl EraseApi {
         &self,
         caller: &ErasureCaller,
         params: &ErasureParams,
-    ) -> Result<ErasureList, ErasureApiError> {
+    ) -> Result<FilterMatches, ErasureApiError> {
+        let session = self.begin_session(caller).await?;
+        let caveats = session.caveats().clone();
         let list = match &params.filter {
-            ErasureFilter::Ids(ids) => ErasureList::from_traces(caller.tenant, ids.iter().copied()),
-            ErasureFilter::TraceQl(text) => self.match_traceql(caller, params, text).await?,
-            ErasureFilter::LogsQl(text) => self.match_logsql(caller, params, text).await?,
+            ErasureFilter::Ids(ids) => {
+                session.mark_completed();
+                ErasureList::from_traces(caller.tenant, ids.iter().copied())
+            }
+            ErasureFilter::TraceQl(text) => self.match_traceql(session, caller, params, text).await?,
+            ErasureFilter::LogsQl(text) => self.match_logsql(session, caller, params, text).await?,
         };
         if list.len() > self.max_entries {
             let message = format!(
@@ -58,11 +66,17 @@ impl EraseApi {
             );
             return Err(ErasureApiError::new(StatusCode::UNPROCESSABLE_ENTITY, message));
         }
-        Ok(list)
+        let omissions = caveats.added().into_iter();
+        let omissions = omissions.filter(|caveat| caveat.reason == CaveatReason::OmittedData);
+        Ok(FilterMatches {
+            list: Arc::new(list),
+            warnings: omissions.map(|caveat| caveat.message).collect(),
+        })
     }
 
     async fn match_traceql(
         &self,
+        session: QuerySession,
         caller: &ErasureCaller,
         params: &ErasureParams,
         text: &str,
@@ -72,13 +86,7 @@ impl EraseApi {
         let kind = SpanExpr::Column(Column::Field(SpanField::Kind));
         // Request one more than the limit, to detect that it is exceeded.
         let query = SummariesQuery::new(self.max_entries + 1, TraceOrder::Newest, max_spans, vec![kind]);
-        let found = tempo::find_traces(
-            self.begin_session(caller).await?,
-            (caller.tenant, params.range),
-            text,
-            query,
-        )
-        .await?;
+        let found = tempo::find_traces(session, (caller.tenant, params.range), text, query).await?;
         if whole_traces {
             return Ok(ErasureList::from_traces(
                 caller.tenant,
@@ -98,6 +106,7 @@ impl EraseApi {
 
     async fn match_logsql(
         &self,
+        session: QuerySession,
         caller: &ErasureCaller,
         params: &ErasureParams,
         text: &str,
@@ -114,7 +123,6 @@ impl EraseApi {
         let mut query = query.map_err(|error| ErasureApiError::internal(parse_message(error)))?;
         query.filter = LogsqlFilter::and(vec![query.filter, filter]);
 
-        let session = self.begin_session(caller).await?;
         let _guard = session.cancel_guard();
         let request = LogsqlRequestContext {
             tenant: caller.tenant,

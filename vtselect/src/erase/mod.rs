@@ -2,13 +2,19 @@
 //! `selection`). The storage nodes receive that list and an erasure request (`stores`). Counting stores nothing: the
 //! request finds the spans again, and is submitted only if their number is unchanged.
 //!
+//! The filter reads the archive and the federation's members too (`scope`, `deployment`), but only this deployment's
+//! storage is modified. The response has the commands for the others (`uncovered`, `commands`).
+//!
 //! The filter may itself contain the text that must be erased. It is therefore read only from the request body, and
 //! never appears in a log, the list of running queries or a record.
 
+mod commands;
+mod deployment;
 mod handlers;
 mod matching;
 mod request;
 mod response;
+mod scope;
 mod selection;
 mod stores;
 mod uncovered;
@@ -39,6 +45,7 @@ type ErasureApiError = QueryApiError<PlainTextFormat>;
         handlers::resubmit,
         handlers::get_request,
         handlers::export_list,
+        handlers::get_uncovered,
         handlers::withdraw,
     ),
     tags((
@@ -82,6 +89,7 @@ impl EraseApi {
             .route("/again", post(handlers::resubmit))
             .route("/{number}", get(handlers::get_request))
             .route("/{number}/list", get(handlers::export_list))
+            .route("/{number}/uncovered", get(handlers::get_uncovered))
             .route("/{number}/withdraw", post(handlers::withdraw))
             .with_state(Arc::new(self))
     }

@@ -2,7 +2,6 @@
 //! would erase more than intended.
 
 use super::ErasureApiError;
-use crate::archive::Archive;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::request::Parts;
@@ -11,14 +10,16 @@ use common_model::ids::{TenantId, TraceId};
 use common_model::span::SERVICE_NAME;
 use common_model::span::weight::WEIGHT_KEY;
 use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::SpanSource;
 use common_plan::query::scalar::TimeArgument;
+use common_server::access::{Permission, Principal};
 use common_server::audit::AuditContext;
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::tenant_from_headers;
 use std::sync::Arc;
 use utoipa::ToSchema;
 use vtselect_runner::http::{UrlParams, read_body};
-use vtselect_runner::query::ParamError;
+use vtselect_runner::query::{ParamError, QueryRequest, ResultKind};
 
 const MAX_FORM_BYTES: usize = 1 << 20;
 /// Maximum length of a reason or an attribute key. Every node stores both in its state.
@@ -69,7 +70,6 @@ pub(super) struct ConfirmedErasureForm {
     #[serde(flatten)]
     form: ErasureForm,
     /// The `count` that the dry run returned.
-    #[schema(minimum = 1)]
     count: u64,
     /// The `list` that the dry run returned. If given, the filter must still match exactly the same traces or spans.
     list: Option<String>,
@@ -103,8 +103,10 @@ pub(super) struct ErasureCaller {
     pub(super) tenant: TenantId,
     pub(super) identity: QueryCaller,
     pub(super) audit: AuditContext,
-    /// If set, queries read this archive instead of the live storage.
-    pub(super) archive: Option<Arc<Archive>>,
+    /// `None` if no users are configured.
+    principal: Option<Principal>,
+    /// If set, queries read this source instead of the local storage.
+    pub(super) source: Option<Arc<dyn SpanSource>>,
 }
 
 /// Selects the spans to erase.
@@ -136,8 +138,32 @@ impl ErasureCaller {
                 .map_err(|error| ErasureApiError::bad_request(error.to_string()))?,
             identity: QueryCaller::from_extensions(&parts.extensions),
             audit: AuditContext::from_extensions(&parts.extensions),
-            archive: None,
+            principal: parts.extensions.get::<Principal>().cloned(),
+            source: None,
         })
+    }
+
+    /// Returns the same caller, whose queries read `source`.
+    pub(super) fn reading(&self, source: impl SpanSource) -> Self {
+        Self {
+            source: Some(Arc::new(source)),
+            ..self.clone()
+        }
+    }
+
+    pub(super) fn may_erase_in(&self, tenant: TenantId) -> bool {
+        let principal = self.principal.as_ref();
+        principal.is_none_or(|user| user.has_permission_in(Permission::Erase, tenant))
+    }
+
+    /// Partial results are not allowed, because erasure cannot be guaranteed for data that could not be read.
+    pub(super) fn query_request(&self) -> QueryRequest {
+        QueryRequest {
+            caller: self.identity.clone(),
+            text: "an erasure".to_owned(),
+            kind: ResultKind::Numbers,
+            allow_partial: Some(false),
+        }
     }
 }
 
@@ -199,7 +225,7 @@ impl ErasureParams {
             filter_sha256: sha256(text.as_bytes()),
             range,
             target,
-            reason: parse_reason(params)?,
+            reason: parse_reason(params.get("reason").unwrap_or_default())?,
         })
     }
 }
@@ -244,8 +270,8 @@ fn parse_absolute_time(params: &UrlParams, name: &'static str) -> Result<Option<
     }
 }
 
-fn parse_reason(params: &UrlParams) -> Result<String, ParamError> {
-    match params.get("reason").unwrap_or_default() {
+pub(super) fn parse_reason(text: &str) -> Result<String, ParamError> {
+    match text {
         text if text.len() > MAX_STRING_BYTES => Err(ParamError::invalid(
             "reason",
             format!("must be at most {MAX_STRING_BYTES} bytes"),
@@ -297,19 +323,8 @@ pub(super) fn validate_target(target: &ErasureTarget) -> Result<(), ParamError> 
 }
 
 fn parse_level(level: Option<&str>) -> Result<AttributeOwner, ParamError> {
-    Ok(match level {
-        None | Some("span") => AttributeOwner::Span,
-        Some("resource") => AttributeOwner::Resource,
-        Some("scope") => AttributeOwner::Scope,
-        Some("event") => AttributeOwner::Event,
-        Some("link") => AttributeOwner::Link,
-        Some(_) => {
-            return Err(ParamError::invalid(
-                "level",
-                "must be span, resource, scope, event or link",
-            ));
-        }
-    })
+    let level = level.map_or(Some(AttributeOwner::Span), AttributeOwner::from_name);
+    level.ok_or_else(|| ParamError::invalid("level", "must be span, resource, scope, event or link"))
 }
 
 #[cfg(test)]

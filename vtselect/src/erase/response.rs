@@ -1,10 +1,10 @@
 //! Builds the responses of the erasure API: counts and request status.
 
-use super::selection::{ErasureSelection, SerializedErasureList};
+use super::selection::FilterSelection;
 use super::stores::{ClusterErasureView, StoreErasureView};
-use common_cluster::{ErasureRecord, ErasureStage, ErasureStep};
+use common_cluster::{ErasureRecord, ErasureRequest, ErasureStage, ErasureStep};
 use common_model::date::Date;
-use common_model::erasure::{AttributeOwner, ErasureTarget};
+use common_model::erasure::ErasureTarget;
 use common_model::time::UnixNanos;
 use common_plan::query::scalar::format_rfc3339;
 use common_server::api::erasure::{
@@ -16,33 +16,26 @@ use std::collections::BTreeSet;
 /// Number of example trace ids in a count response.
 const MAX_EXAMPLES: usize = 10;
 
-fn erasure_counts(target: &ErasureTarget, [count, traces, spans]: [u64; 3], days: &BTreeSet<Date>) -> ErasureCounts {
+fn erasure_counts(
+    target: &ErasureTarget,
+    [count, entries, traces, spans]: [u64; 4],
+    days: &BTreeSet<Date>,
+) -> ErasureCounts {
     let (what, key, level) = match target {
         ErasureTarget::Traces => ("traces", None, None),
         ErasureTarget::Spans => ("spans", None, None),
-        ErasureTarget::Attribute { level, key } => {
-            ("attribute", Some(key.clone()), Some(level_name(*level).to_owned()))
-        }
+        ErasureTarget::Attribute { level, key } => ("attribute", Some(key.clone()), Some(level.name().to_owned())),
     };
     ErasureCounts {
         what: what.to_owned(),
         key,
         level,
         count,
+        entries,
         traces,
         spans,
         first_day: days.first().map(Date::to_string),
         last_day: days.last().map(Date::to_string),
-    }
-}
-
-fn level_name(level: AttributeOwner) -> &'static str {
-    match level {
-        AttributeOwner::Span => "span",
-        AttributeOwner::Resource => "resource",
-        AttributeOwner::Scope => "scope",
-        AttributeOwner::Event => "event",
-        AttributeOwner::Link => "link",
     }
 }
 
@@ -84,19 +77,24 @@ pub(super) async fn backup_exposure(erasure: Option<&ErasureRecord>, stores: &Cl
 }
 
 pub(super) fn estimate(
-    selection: &ErasureSelection,
-    list: SerializedErasureList,
+    selected: &FilterSelection,
     stores: &ClusterErasureView,
     exposure: BackupExposure,
     uncovered: UncoveredCopies,
 ) -> ErasureEstimate {
-    let counts = [list.entries as u64, selection.traces, selection.spans];
+    let selection = &selected.stored;
+    let counts = [
+        selection.list.len() as u64,
+        selected.list.len() as u64,
+        selection.traces,
+        selection.spans,
+    ];
     let traces = selection.list.traces();
     let down_nodes = stores.0.iter().filter(|node| node.report().is_none());
     ErasureEstimate {
         counts: erasure_counts(selection.list.target(), counts, &selection.days),
         examples: traces.iter().take(MAX_EXAMPLES).map(ToString::to_string).collect(),
-        list: list.sha256,
+        list: selected.stored_sha256.clone(),
         away: down_nodes.map(|node| node.name.clone()).collect(),
         snapshots: snapshots_until(stores, |_| u64::MAX),
         bucket: affected_bucket_url(stores, &selection.days),
@@ -141,7 +139,7 @@ pub(super) fn status_without_backups(erasure: &ErasureRecord, stores: &ClusterEr
         reason: request.reason.clone(),
         counts: erasure_counts(
             &request.target,
-            [request.entries, request.traces, request.spans],
+            [confirmed_count(request), request.entries, request.traces, request.spans],
             &request.days,
         ),
         filter_sha256: request.filter_sha256.clone(),
@@ -149,6 +147,15 @@ pub(super) fn status_without_backups(erasure: &ErasureRecord, stores: &ClusterEr
         snapshots: snapshots_until(stores, clean_at),
         exposure: BackupExposure::default(),
         uncovered: UncoveredCopies::default(),
+    }
+}
+
+/// Returns the count of the dry run. A resubmitted list has neither a dry run nor a filter, so all its entries count.
+fn confirmed_count(request: &ErasureRequest) -> u64 {
+    match request.target {
+        _ if request.filter_sha256 == request.list_sha256 => request.entries,
+        ErasureTarget::Traces => request.traces,
+        ErasureTarget::Spans | ErasureTarget::Attribute { .. } => request.spans.min(request.entries),
     }
 }
 

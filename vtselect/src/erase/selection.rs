@@ -1,11 +1,12 @@
 //! Determines which stored spans an erasure list affects. The traces are read and checked in the same way as on the
 //! storage nodes, so the counts reflect what will be erased, regardless of the query language that found it.
 
-use super::request::ErasureCaller;
+use super::request::{ErasureCaller, ErasureParams};
+use super::scope::ErasureScope;
 use super::{EraseApi, ErasureApiError};
 use bytes::Bytes;
 use common_model::date::Date;
-use common_model::erasure::{ErasureList, ErasureVerdict, ListedSpan, sha256};
+use common_model::erasure::{ErasureList, ErasureTarget, ErasureVerdict, ListedSpan, sha256};
 use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
 use common_model::span::Span;
 use common_plan::contract::{QueryContext, QueryError};
@@ -53,7 +54,52 @@ impl SerializedErasureList {
     }
 }
 
+/// Everything that a filter selects.
+pub(super) struct FilterSelection {
+    /// The matches that this deployment stores. The user counts, saves and confirms these.
+    pub(super) stored: ErasureSelection,
+    pub(super) stored_sha256: String,
+    /// The list to submit. It has the matches of all deployments, so their ids outlive the request. It also has named
+    /// traces that were not found: they may wait in a hint or on a node that is down, and need a tombstone.
+    pub(super) list: Arc<ErasureList>,
+    pub(super) warnings: Vec<String>,
+}
+
 impl EraseApi {
+    pub(super) async fn build_list(
+        &self,
+        caller: &ErasureCaller,
+        scope: &ErasureScope,
+        params: &ErasureParams,
+    ) -> Result<FilterSelection, ErasureApiError> {
+        let everywhere = scope.widen(caller);
+        let matches = self.find_matches(&everywhere, params).await?;
+        let stored_matches = if scope.has_own_storage() {
+            matches.list.clone()
+        } else {
+            Arc::new(ErasureList::new(caller.tenant, params.target.clone()))
+        };
+        let hash = |selection: &ErasureSelection| Ok(SerializedErasureList::from_list(&selection.list).sha256);
+        let (stored, stored_sha256) = self
+            .select(caller, stored_matches, SelectionMode::CountOnly, hash)
+            .await?;
+
+        let mut list = stored.list.clone();
+        if params.target == ErasureTarget::Traces {
+            list.extend(&matches.list);
+        } else if scope.has_others() {
+            // Omits the matching spans that do not have the attribute.
+            let selected = self.select(&everywhere, matches.list, SelectionMode::CountOnly, |_| Ok(()));
+            list.extend(&selected.await?.0.list);
+        }
+        Ok(FilterSelection {
+            stored,
+            stored_sha256,
+            list: Arc::new(list),
+            warnings: matches.warnings,
+        })
+    }
+
     /// Finds the stored spans that `candidates` affects, then runs `finish` on the selection in the query thread pool.
     /// Returns both results.
     pub(super) async fn select<T: Send + 'static>(

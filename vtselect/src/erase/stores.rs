@@ -34,7 +34,7 @@ pub(super) struct StoreErasureView {
     online: Option<(Arc<dyn ErasureAdmin>, ErasureReport)>,
 }
 
-/// The erasure state of all stores at a point in time. At least one store is reachable.
+/// The erasure state of all stores at a point in time. At least one store is reachable, if there is any.
 pub(super) struct ClusterErasureView(pub(super) Vec<StoreErasureView>);
 
 impl StoreErasureView {

@@ -1,109 +1,124 @@
-//! Reports the copies that an erasure does not reach: those in the archive, and those in other members.
+//! Reports the copies that an erasure does not reach, in the archive and in other members, with the commands that erase
+//! them.
 
-use super::request::{ErasureCaller, ErasureParams};
+use super::commands::{commands_by_id, dry_run_command};
+use super::deployment::{DeploymentRole, SearchAccess, SearchedDeployment};
+use super::request::ErasureCaller;
+use super::scope::ErasureScope;
 use super::selection::{ErasureSelection, SelectionMode};
 use super::{EraseApi, ErasureApiError};
 use common_model::erasure::ErasureList;
-use common_server::api::erasure::{ArchiveMatches, UncoveredCopies};
+use common_server::api::erasure::{ArchiveMatches, MemberMatches, UncoveredCopies};
 use std::sync::Arc;
 use vtselect_runner::http::UrlParams;
 
-/// The parameters of the API, with the flags of `vtctl erase` that set them.
-const VTCTL_FLAGS: [(&str, &str); 7] = [
-    ("q", "traceql"),
-    ("query", "logsql"),
-    ("trace_id", "trace"),
-    ("start", "start"),
-    ("end", "end"),
-    ("level", "level"),
-    ("reason", "reason"),
-];
-
-/// How a request has specified the data to erase.
-pub(super) enum ErasureInput<'a> {
-    Filter(&'a ErasureParams, &'a UrlParams),
-    ExportedList(Arc<ErasureList>),
+/// The data that an erasure has selected.
+pub(super) struct SelectedData<'a> {
+    pub(super) list: Arc<ErasureList>,
+    pub(super) reason: &'a str,
+    /// The parameters with the filter. `None` if only the list is known.
+    pub(super) form: Option<&'a UrlParams>,
 }
 
 impl EraseApi {
-    /// Never fails, because an archive that is down must not prevent an erasure.
-    pub(super) async fn find_uncovered(&self, caller: &ErasureCaller, input: ErasureInput<'_>) -> UncoveredCopies {
-        UncoveredCopies {
-            archive: self.find_archive_matches(caller, &input).await,
+    /// Never fails, because another deployment that is down must not prevent an erasure.
+    pub(super) async fn find_uncovered(
+        &self,
+        caller: &ErasureCaller,
+        scope: &ErasureScope,
+        data: &SelectedData<'_>,
+    ) -> UncoveredCopies {
+        let mut uncovered = UncoveredCopies {
             uncovered_members: self.runner.federation().remote_member_names(),
+            ..UncoveredCopies::default()
+        };
+        for deployment in scope.others() {
+            let found = self.count_matches(caller, deployment, &data.list).await;
+            let (count, error) = match (found, deployment.access()) {
+                (_, SearchAccess::Failed(reason)) => (None, Some(reason)),
+                (Err(error), _) => (None, Some(error.message)),
+                (Ok(count), SearchAccess::Ordinary(reason)) => (Some(count), Some(reason)),
+                (Ok(count), SearchAccess::Full) => (Some(count), None),
+            };
+            match &deployment.role {
+                DeploymentRole::Member(name) => {
+                    let matches = member_matches(name, deployment, data, count, error);
+                    uncovered.members.push(matches);
+                }
+                DeploymentRole::Archive => uncovered.archive = Some(archive_matches(deployment, data, count, error)),
+                DeploymentRole::Own => {}
+            }
         }
+        uncovered
     }
 
-    async fn find_archive_matches(&self, caller: &ErasureCaller, input: &ErasureInput<'_>) -> Option<ArchiveMatches> {
-        let archive = self.archiver.archive()?;
-        let caller = ErasureCaller {
-            archive: Some(archive.clone()),
-            ..caller.clone()
-        };
-        let outcome = self.count_matches(&caller, input).await;
-        let count = outcome.as_ref().ok().copied();
-        let arguments = match input {
-            ErasureInput::Filter(_, form) => filter_arguments(form, count),
-            ErasureInput::ExportedList(_) => "reapply FILE --yes".to_owned(),
-        };
-        let addr = shell_quote(archive.url());
-        let command = format!("vtctl --addr={addr} erase --tenant={} {arguments}", caller.tenant);
-        Some(ArchiveMatches {
-            count,
-            error: outcome.err().map(|error| error.message),
-            command: (count != Some(0)).then_some(command),
-        })
+    async fn count_matches(
+        &self,
+        caller: &ErasureCaller,
+        deployment: &SearchedDeployment,
+        list: &Arc<ErasureList>,
+    ) -> Result<u64, ErasureApiError> {
+        let count = self.count_stored(&caller.reading(deployment.clone()), list).await?;
+        if count > 0 || deployment.role == DeploymentRole::Archive {
+            return Ok(count);
+        }
+        // Only the member can name its archive, which it does when the commands are run there.
+        self.count_stored(&caller.reading(deployment.with_its_archive()), list)
+            .await
     }
 
-    async fn count_matches(&self, caller: &ErasureCaller, input: &ErasureInput<'_>) -> Result<u64, ErasureApiError> {
-        let candidates = match input {
-            ErasureInput::Filter(params, _) => Arc::new(self.find_matches(caller, params).await?),
-            ErasureInput::ExportedList(list) => list.clone(),
-        };
+    async fn count_stored(&self, caller: &ErasureCaller, list: &Arc<ErasureList>) -> Result<u64, ErasureApiError> {
         let count = |selection: &ErasureSelection| Ok(selection.list.len() as u64);
-        let (_, count) = self.select(caller, candidates, SelectionMode::CountOnly, count).await?;
+        let (_, count) = self
+            .select(caller, list.clone(), SelectionMode::CountOnly, count)
+            .await?;
         Ok(count)
     }
 }
 
-/// Returns the arguments of `vtctl erase` that repeat a form. Without `count`, they make a dry run.
-fn filter_arguments(form: &UrlParams, count: Option<u64>) -> String {
-    let mut words = vec![shell_quote(form.get("what").unwrap_or_default())];
-    for (parameter, flag) in VTCTL_FLAGS {
-        if let Some(value) = form.get(parameter).filter(|value| !value.is_empty()) {
-            words.push(format!("--{flag}={}", shell_quote(value)));
-        }
-    }
-    words.extend(count.map(|count| format!("--count={count} --yes")));
-    if let Some(key) = form.get("key") {
-        if key.starts_with('-') {
-            words.push("--".to_owned());
-        }
-        words.push(shell_quote(key));
-    }
-    words.join(" ")
-}
-
-/// Returns `text` as one word of a POSIX shell.
-fn shell_quote(text: &str) -> String {
-    let is_plain = |character: char| character.is_ascii_alphanumeric() || "-_.,:/".contains(character);
-    if !text.is_empty() && text.chars().all(is_plain) {
-        text.to_owned()
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
+fn member_matches(
+    name: &str,
+    deployment: &SearchedDeployment,
+    data: &SelectedData<'_>,
+    count: Option<u64>,
+    error: Option<String>,
+) -> MemberMatches {
+    // Matches may hide in a trash that was not searched. But a list often comes from such a command, and members that
+    // federate each other would keep referring the operator to each other.
+    let may_have_matches = count != Some(0) || (error.is_some() && data.form.is_some());
+    // Never the filter, because the member might erase the only match of a trace that continues here.
+    let commands = may_have_matches.then(|| commands_by_id(deployment, &data.list, data.reason));
+    MemberMatches {
+        name: name.to_owned(),
+        url: deployment.url.clone(),
+        tenant: deployment.tenant.to_string(),
+        count,
+        error,
+        commands: commands.unwrap_or_default(),
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn values_become_neither_shell_syntax_nor_flags() {
-        let form = UrlParams::parse(Some("what=attribute&key=-k&query=-name:o'$x&end=2026-12-20"));
-        assert_eq!(
-            filter_arguments(&form, Some(2)),
-            r"attribute --logsql='-name:o'\''$x' --end=2026-12-20 --count=2 --yes -- -k"
-        );
+fn archive_matches(
+    deployment: &SearchedDeployment,
+    data: &SelectedData<'_>,
+    count: Option<u64>,
+    error: Option<String>,
+) -> ArchiveMatches {
+    let count = count.filter(|_| error.is_none());
+    let mut commands = Vec::new();
+    if count != Some(0) {
+        commands = commands_by_id(deployment, &data.list, data.reason);
+    }
+    // The archive may have matches that the list lacks.
+    if let Some(form) = data
+        .form
+        .filter(|form| count.is_none() && form.get("trace_id").is_none())
+    {
+        commands.push(dry_run_command(deployment, form));
+    }
+    ArchiveMatches {
+        count,
+        error,
+        command: (!commands.is_empty()).then(|| commands.join("\n")),
     }
 }

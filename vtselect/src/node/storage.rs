@@ -84,7 +84,10 @@ pub(super) async fn require_storage(
     next: Next,
 ) -> Response {
     let path = request.uri().path();
-    if view.is_stopped() && STORAGE_ADMIN_PATHS.iter().any(|base| path.starts_with(base)) {
+    // The dry run of an erasure also selects the traces of the members, which may not know each other.
+    let needs_storage = STORAGE_ADMIN_PATHS.iter().any(|base| path.starts_with(base))
+        && path.strip_prefix(erase::BASE) != Some("/count");
+    if view.is_stopped() && needs_storage {
         return QueryApiError::<PlainTextFormat>::from(no_storage()).into_response();
     }
     next.run(request).await

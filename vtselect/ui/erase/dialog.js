@@ -62,10 +62,10 @@ class EraseDialog {
   async #count(params) {
     /** @type {ErasureEstimate} */
     const estimate = await (await this.#post('/count', params)).json();
-    if (estimate.count === 0) {
+    if (estimate.count === 0 && !estimate.entries) {
       const hasOthers = estimate.archive || estimate.uncovered_members;
       const text = hasOthers ? 'Nothing matches in this deployment.' : 'Nothing matches, so there is nothing to erase.';
-      return setChildren(this.#error, text, ...leftoverWarnings(estimate));
+      return setChildren(this.#error, text, ...leftoverWarnings(estimate, true));
     }
     const eraseSubmit = make('button', { class: 'button failed', disabled: true }, 'Erase');
     const confirmation = make('input', {
@@ -126,8 +126,8 @@ class EraseDialog {
       await new Promise((done) => setTimeout(done, POLL_MS));
       try {
         // Only the response to the submission covers other deployments.
-        const { archive, uncovered_members } = erasure;
-        erasure = { archive, uncovered_members, ...(await (await eraseRequest(`/${erasure.number}`)).json()) };
+        const { archive, uncovered_members, members, search_warnings } = erasure;
+        erasure = { archive, uncovered_members, members, search_warnings, ...(await (await eraseRequest(`/${erasure.number}`)).json()) };
         setChildren(this.#error);
       } catch (error) {
         setChildren(this.#error, `${toSentence(errorMessage(error))} Retrying.`);

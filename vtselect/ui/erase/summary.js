@@ -21,9 +21,11 @@ export function confirmationSummary(counts, key) {
   const example = (/** @type {string} */ id) =>
     make('a', { class: 'act mono', href: pageUrl(`trace/${id}`), target: '_blank' }, id.slice(0, 8));
   return [
-    make('h2', {}, `Erase ${describeAmount(counts, key)}, ${days} (UTC)?`),
+    make('h2', {}, counts.count > 0 ? `Erase ${describeAmount(counts, key)}, ${days} (UTC)?` : 'Nothing matches in this deployment'),
+    counts.count === 0 &&
+      make('p', {}, 'An erasure still records the IDs, and covers spans that are in transit or on a node that is down.'),
     make('p', {}, 'This cannot be undone. If the same spans are sent again, they are erased, too.'),
-    make('p', { class: 'row' }, 'Examples:', counts.examples.map(example)),
+    counts.count > 0 && make('p', { class: 'row' }, 'Examples:', counts.examples.map(example)),
     counts.away.length > 0 &&
       make(
         'p',
@@ -36,7 +38,8 @@ export function confirmationSummary(counts, key) {
         { class: 'warning' },
         `Some of this data is in the bucket ${counts.bucket}. With versioning, soft delete, object lock or replication, the bucket keeps what vt deletes.`,
       ),
-    ...leftoverWarnings(counts),
+    // A member may have the only span through which the filter finds a trace, so the local erasure comes first.
+    ...leftoverWarnings(counts, false),
   ];
 }
 
@@ -50,28 +53,56 @@ export function progressSummary(erasure) {
   return [
     make('h2', {}, title),
     make('ul', { 'aria-label': 'Nodes' }, erasure.nodes.map(row)),
-    ...leftoverWarnings(erasure),
+    ...leftoverWarnings(erasure, true),
     make(
       'p',
       { class: 'second' },
       `This is erasure request ${erasure.number}.`,
       erasure.state !== 'done' && ' It continues if you close this dialog.',
+      (erasure.archive || erasure.members) && ` “vtctl erase show ${erasure.number}” prints the remaining commands again.`,
     ),
   ];
 }
 
-/** Names the snapshots, backups and other deployments that may still contain the data. @param {ErasureEstimate | Erasure} counts */
-export function leftoverWarnings(counts) {
+/**
+ * Names the snapshots, backups and other deployments that may still contain the data.
+ * @param {ErasureEstimate | Erasure} counts
+ * @param {boolean} showsMemberCommands
+ */
+export function leftoverWarnings(counts, showsMemberCommands) {
   const snapshots = [...new Set(counts.snapshots.map(({ name }) => name))].join(', ');
   const backups = (counts.backups ?? []).map(({ name }) => name).join(', ');
   const members = (counts.uncovered_members ?? []).join(', ');
   const warnings = [
-    members && `Other members are not changed. Repeat the erasure in each of them: ${members}.`,
+    ...(counts.search_warnings ?? []).map((warning) => toSentence(warning)),
+    members && `Other members are not changed: ${members}. If you erase by filter, finally count with it in each of them.`,
     snapshots && `Snapshots are not changed. These may still contain the spans: ${snapshots}.`,
     backups && `Backups are not changed, so erase again after you restore one of these: ${backups}.`,
     ...(counts.backup_warnings ?? []).map((warning) => toSentence(warning)),
   ];
-  return [...warnings.filter(Boolean).map((warning) => make('p', { class: 'warning' }, warning)), ...archiveMatches(counts)];
+  return [
+    ...warnings.filter(Boolean).map((warning) => make('p', { class: 'warning' }, warning)),
+    ...archiveMatches(counts),
+    ...(counts.members ?? []).flatMap((member) => memberMatches(member, counts.what, showsMemberCommands)),
+  ];
+}
+
+/** @param {number} number @param {string} what */
+const describeMatches = (number, what) => pluralize(number, what === 'traces' ? 'matching trace' : 'matching span');
+
+/** A long list of IDs scrolls, so the keyboard must reach it. @param {string} commands */
+const commandBlock = (commands) => make('p', { class: 'subject commands mono', tabindex: 0 }, commands);
+
+/** @param {import('./types.js').MemberMatches} member @param {string} what @param {boolean} showsCommands */
+function memberMatches({ name, url, tenant, count: matches, error, commands }, what, showsCommands) {
+  const member = `Member ${name} (${url ?? 'this deployment'}, tenant ${tenant})`;
+  const found =
+    matches === null
+      ? `${member} was not searched: ${error}. Repeat this erasure here when it can be read.`
+      : `${member} has ${describeMatches(matches, what)}.${error ? ` Its trash was not searched: ${error}.` : ''}`;
+  if (commands.length === 0) return [make('p', { class: error ? 'warning' : 'second' }, found)];
+  if (!showsCommands) return [make('p', { class: 'warning' }, `${found} Its commands appear when you confirm.`)];
+  return [make('p', { class: 'warning' }, `${found} To finish the erasure there, run:`), commandBlock(commands.join('\n'))];
 }
 
 /** @param {ErasureEstimate | Erasure} counts */
@@ -80,7 +111,7 @@ function archiveMatches({ archive, what }) {
   if (archive.count === 0) return [make('p', { class: 'second' }, 'The archive has no matches.')];
   const text =
     archive.count === null
-      ? `The archive may have matches, and is not changed. ${toSentence(archive.error ?? '')} To count them later, run:`
-      : `The archive has ${pluralize(archive.count, what === 'traces' ? 'matching trace' : 'matching span')}, and is not changed. To erase there, run:`;
-  return [make('p', { class: 'warning' }, text), make('p', { class: 'subject mono' }, archive.command)];
+      ? `The archive may have matches, and is not changed. ${toSentence(archive.error ?? '')} When it can be read, run:`
+      : `The archive has ${describeMatches(archive.count, what)}, and is not changed. To erase there, run:`;
+  return [make('p', { class: 'warning' }, text), ...(archive.command ? [commandBlock(archive.command)] : [])];
 }

@@ -19,10 +19,22 @@ export interface Snapshot {
   name: string;
 }
 
+/** The matches in one mirror of a federation member. `count` is null if it could not be searched */
+export interface MemberMatches {
+  name: string;
+  url: string | null;
+  tenant: string;
+  count: number | null;
+  error: string | null;
+  commands: string[];
+}
+
 interface ErasureCounts {
   what: 'traces' | 'spans' | 'attribute';
   /** Number of traces if whole traces are erased, otherwise of spans */
   count: number;
+  /** Size of the erasure list, which also has the ids that this deployment does not store */
+  entries?: number;
   traces: number;
   spans: number;
   first_day: string | null;
@@ -33,6 +45,8 @@ interface ErasureCounts {
   /** Matches in the archive, if there is one. `count` is null if it could not be queried */
   archive?: { count: number | null; error: string | null; command: string | null };
   uncovered_members?: string[];
+  members?: MemberMatches[];
+  search_warnings?: string[];
 }
 
 export interface ErasureEstimate extends ErasureCounts {

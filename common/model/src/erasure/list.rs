@@ -9,7 +9,6 @@ use crate::ids::{TenantId, TraceId};
 use crate::span::Span;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 
 const LIST_FORMAT_VERSION: u32 = 1;
 
@@ -47,6 +46,9 @@ struct ErasureListHeader {
     target: ErasureTarget,
     /// Number of entries, to detect a truncated file.
     entries: usize,
+    /// Only in a list that is submitted, for its record. Releases before 0.7.0 ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
 }
 
 impl ErasureList {
@@ -79,6 +81,11 @@ impl ErasureList {
     /// Adds a span, or its trace if whole traces are erased.
     pub fn add(&mut self, trace: TraceId, span: ListedSpan) {
         self.entries.insert((trace, self.lists_spans().then_some(span)));
+    }
+
+    /// Adds the entries of `other`, which must have the same tenant and target.
+    pub fn extend(&mut self, other: &Self) {
+        self.entries.extend(&other.entries);
     }
 
     /// Creates a list of whole traces.
@@ -140,22 +147,53 @@ impl ErasureList {
 
     /// Encodes the list as text. Equal lists produce identical text.
     pub fn to_text(&self) -> String {
+        self.to_text_with_reason(None)
+    }
+
+    /// Like [`Self::to_text`], with the reason for the record of the request that submits the list.
+    pub fn to_text_with_reason(&self, reason: Option<&str>) -> String {
         let header = ErasureListHeader {
             format: LIST_FORMAT_VERSION,
             tenant: self.tenant.to_string(),
             target: self.target.clone(),
             entries: self.len(),
+            reason: reason.map(str::to_owned),
         };
         let mut text = serde_json::to_string(&header).unwrap_or_default();
-        for (trace, span) in &self.entries {
-            // Writing to a `String` cannot fail.
-            let _ = match span {
-                Some(span) => write!(text, "\n{trace} {span}"),
-                None => write!(text, "\n{trace}"),
-            };
+        for entry in self.entry_texts() {
+            text.push('\n');
+            text.push_str(&entry);
         }
         text.push('\n');
         text
+    }
+
+    /// Returns the reason that [`Self::to_text_with_reason`] has written.
+    pub fn parse_reason(text: &[u8]) -> Option<String> {
+        let header = text.split(|byte| *byte == b'\n').next()?;
+        serde_json::from_slice::<ErasureListHeader>(header).ok()?.reason
+    }
+
+    /// Encodes only the entries, separated by commas, for a command line.
+    pub fn to_ids(&self) -> String {
+        Vec::from_iter(self.entry_texts()).join(",")
+    }
+
+    /// Parses the output of [`Self::to_ids`]. Returns `None` if an entry is invalid or does not fit `target`.
+    pub fn from_ids(tenant: TenantId, target: ErasureTarget, ids: &str) -> Option<Self> {
+        let mut list = Self::new(tenant, target);
+        for entry in ids.split(',') {
+            let entry = list.parse_entry(entry)?;
+            list.entries.insert(entry);
+        }
+        Some(list)
+    }
+
+    fn entry_texts(&self) -> impl Iterator<Item = String> {
+        self.entries.iter().map(|(trace, span)| match span {
+            Some(span) => format!("{trace} {span}"),
+            None => trace.to_string(),
+        })
     }
 
     /// Parses the output of [`Self::to_text`].

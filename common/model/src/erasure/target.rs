@@ -33,6 +33,22 @@ pub enum AttributeOwner {
 }
 
 impl AttributeOwner {
+    /// Returns the name of the level in the API and in `vtctl`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Span => "span",
+            Self::Resource => "resource",
+            Self::Scope => "scope",
+            Self::Event => "event",
+            Self::Link => "link",
+        }
+    }
+
+    pub fn from_name(name: &str) -> Option<Self> {
+        let levels = [Self::Span, Self::Resource, Self::Scope, Self::Event, Self::Link];
+        levels.into_iter().find(|level| level.name() == name)
+    }
+
     /// Removes an attribute from a span. Returns true if it was present.
     pub(super) fn strip(self, span: &mut Span, key: &str) -> bool {
         match self {

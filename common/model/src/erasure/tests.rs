@@ -188,3 +188,26 @@ fn list_format_is_stable_and_truncated_lists_are_rejected() {
         }
     }
 }
+
+#[test]
+fn ids_and_reasons_survive_their_text_forms() {
+    let tenant = TenantId(7);
+    let trace = |number: u128| TraceId(number.to_be_bytes());
+    let traces = ErasureList::from_traces(tenant, [trace(1), trace(2)]);
+    let mut spans = ErasureList::new(tenant, ErasureTarget::Spans);
+    for name in ["get", ""] {
+        spans.add(trace(1), ListedSpan::new(SpanId([3; 8]), SpanKind(2), 5, 6, name));
+    }
+    for (list, other) in [(&traces, &spans), (&spans, &traces)] {
+        let parse = |ids: &str| ErasureList::from_ids(tenant, list.target().clone(), ids);
+        let ids = list.to_ids();
+        assert_eq!(parse(&ids).as_ref(), Some(list));
+        for invalid in ["", &ids[..ids.len() - 1], &other.to_ids()] {
+            assert_eq!(parse(invalid), None, "{invalid}");
+        }
+        let text = list.to_text_with_reason(Some("request\n117"));
+        assert_eq!(ErasureList::parse(text.as_bytes()).as_ref(), Ok(list));
+        assert_eq!(ErasureList::parse_reason(text.as_bytes()).unwrap(), "request\n117");
+        assert!(!list.to_text().contains("reason"));
+    }
+}

@@ -15,9 +15,13 @@ pub struct ErasureCounts {
     /// The attribute level, if the target is an attribute: `span`, `resource`, `scope`, `event` or `link`.
     #[schema(required)]
     pub level: Option<String>,
-    /// Number of entries in the erasure list: traces for the target `traces`, otherwise spans. The erasure request must
-    /// repeat this value.
+    /// Number of stored matches: traces for the target `traces`, otherwise spans. The erasure request must repeat this
+    /// value.
     pub count: u64,
+    /// Number of entries in the erasure list. It also has the ids that were named or selected, but that this deployment
+    /// does not store. Releases before 0.7.0 omit it.
+    #[serde(default)]
+    pub entries: u64,
     /// Number of affected traces.
     pub traces: u64,
     /// Number of affected spans.
@@ -57,30 +61,57 @@ pub struct BackupExposure {
     pub backup_warnings: Vec<String>,
 }
 
-/// The other deployments that may store the data. Only a dry run and the response to a submission report them.
+/// The copies of the data that an erasure may not reach. The records of earlier requests omit them.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct UncoveredCopies {
     /// Omitted if no archive is configured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub archive: Option<ArchiveMatches>,
-    /// The other members of the federation. The erasure must be repeated in each of them.
+    /// The names of the other members of the federation, which the erasure does not modify.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub uncovered_members: Vec<String>,
+    /// The matches in each mirror of these members.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<MemberMatches>,
+    /// Reasons why the filter may have missed spans, such as a replica that is down.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub search_warnings: Vec<String>,
 }
 
 /// The matches in the archive, which an erasure does not modify.
 #[derive(Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ArchiveMatches {
-    /// Number of traces for the target `traces`, otherwise of spans. `null` if the archive could not be queried.
+    /// Number of traces for the target `traces`, otherwise of spans. `null` if the archive was not searched completely.
     #[schema(required)]
     pub count: Option<u64>,
     /// The reason why `count` is `null`.
     #[schema(required)]
     pub error: Option<String>,
-    /// The shell command that repeats the erasure in the archive. It contains the filter. `null` if `count` is 0.
+    /// The shell commands that finish the erasure in the archive, one per line. If `count` is `null`, the last one
+    /// contains the filter. `null` if `count` is 0.
     #[schema(required)]
     pub command: Option<String>,
+}
+
+/// The matches in one tenant of one mirror of a federation member.
+#[derive(Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct MemberMatches {
+    pub name: String,
+    /// `null` for another tenant of this deployment.
+    #[schema(required)]
+    pub url: Option<String>,
+    /// The tenant as the member knows it.
+    pub tenant: String,
+    /// Number of selected traces or spans that the member stores, or else that its archive stores. `null` if the member
+    /// could not be searched.
+    #[schema(required)]
+    pub count: Option<u64>,
+    /// The reason why `count` is `null`. Together with a count, the reason why the search omitted the member's trash.
+    #[schema(required)]
+    pub error: Option<String>,
+    /// The shell commands that finish the erasure in the member. They contain ids, but not the filter.
+    pub commands: Vec<String>,
 }
 
 /// The result of a dry run: the effect that an erasure request would have.
@@ -90,7 +121,7 @@ pub struct ErasureEstimate {
     pub counts: ErasureCounts,
     /// Up to ten ids of affected traces.
     pub examples: Vec<String>,
-    /// SHA-256 of the erasure list, which holds the ids of all affected traces or spans.
+    /// SHA-256 of the ids of all affected traces or spans.
     pub list: String,
     /// Names of the storage nodes that are down. They erase the data when they return.
     pub away: Vec<String>,

@@ -30,6 +30,11 @@ pub trait MemberEndpoint: Send + Sync + 'static {
 
     /// Identifies the stored data. It is known at the latest when [`Self::query`] has returned a stream.
     fn deployment_id(&self) -> Option<String>;
+
+    /// Returns the base URL of another deployment. Query clients must not see it.
+    fn url(&self) -> Option<&str> {
+        None
+    }
 }
 
 /// What a member learns about the request behind a plan.
@@ -87,11 +92,11 @@ impl Member {
         }
     }
 
-    pub(super) fn is_local(&self) -> bool {
+    pub fn is_local(&self) -> bool {
         self.name == LOCAL_MEMBER
     }
 
-    pub(super) fn map_tenant(&self, tenant: TenantId) -> Option<TenantId> {
+    pub fn map_tenant(&self, tenant: TenantId) -> Option<TenantId> {
         match &self.tenants {
             Some(tenants) => tenants.get(&tenant).copied(),
             None => Some(tenant),
@@ -140,6 +145,10 @@ impl Federation {
     pub fn remote_member_names(&self) -> Vec<String> {
         let remote = self.members.iter().filter(|member| !member.is_local());
         remote.map(|member| member.name.clone()).collect()
+    }
+
+    pub fn members(&self) -> &[Arc<Member>] {
+        &self.members
     }
 
     pub fn member_names(&self) -> Vec<&str> {
