@@ -292,3 +292,28 @@ fn copies_and_erasures_name_the_members_that_they_do_not_cover() {
         "{output}"
     );
 }
+
+#[test]
+fn a_trace_across_members_is_covered_once_each_has_archived_its_spans() {
+    let [eu_folder, us_folder] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [eu_archive, us_archive] = [(); 2].map(|()| start_archive());
+    let eu = live_options(&eu_folder, &eu_archive.url(""), "").start();
+    let member = format!("[[member]]\nname = \"eu\"\nurls = [\"{}\"]", eu.url(""));
+    let us = live_options(&us_folder, &us_archive.url(""), &member).start();
+    let show = |trace: &str| us.get(&format!("/select/archive/{trace}"));
+    let press_jaeger_button = |trace: &str| us.post(&format!("/select/jaeger/api/archive/{trace}"), JSON, b"").0;
+    send(&us, TRACE, 1, now());
+    send(&eu, TRACE, 2, now());
+    send(&eu, OTHER_TRACE, 1, now());
+    assert_eq!([TRACE, OTHER_TRACE].map(press_jaeger_button), [409, 409]);
+    assert_eq!(show(OTHER_TRACE).0, 404);
+
+    for trace in [TRACE, OTHER_TRACE] {
+        assert_eq!(add(&eu, trace).0, 200);
+        assert_eq!(press_jaeger_button(trace), 200);
+        assert_response(show(trace), 200, r#""archived_members":["eu"]}"#);
+    }
+    send(&eu, TRACE, 3, now());
+    assert_response(show(TRACE), 200, r#""uncovered_members":["eu"]"#);
+    assert_eq!(trace_span_count(&us_archive, TRACE), 1);
+}

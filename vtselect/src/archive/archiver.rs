@@ -3,14 +3,14 @@
 //! Only the spans of this deployment are copied: an erasure in another member would not report a copy in this archive.
 //! No session is held while another one waits for admission, which could deadlock.
 
+use super::members::{FragmentReader, into_spans};
 use super::{Archive, ArchiveApiError, ArchiveCaller};
 use axum::http::StatusCode;
 use common_model::ids::{TenantId, TraceId};
 use common_model::span::Span;
 use common_plan::contract::QueryError;
-use common_plan::query::{QueryPlan, QueryResult};
+use common_plan::query::QueryPlan;
 use common_server::api::archive::ArchivedTrace;
-use common_server::tenancy::MemberSelection;
 use futures::future::try_join_all;
 use std::collections::HashSet;
 use std::sync::{Arc, OnceLock};
@@ -63,11 +63,7 @@ impl Archiver {
     }
 
     pub(super) async fn show(&self, caller: &ArchiveCaller, id: TraceId) -> Result<ArchivedTrace, ArchiveApiError> {
-        let operation = self.operation(caller, id)?;
-        let (spans, archived) = operation.synchronize(&[]).await?;
-        let mut archived = archived.ok_or_else(|| ArchiveApiError::not_found("the trace is not archived"))?;
-        archived.uncovered_members = operation.uncovered_members(&spans).await?;
-        Ok(archived)
+        self.operation(caller, id)?.show().await
     }
 
     fn operation<'a>(
@@ -107,28 +103,40 @@ struct ArchiveOperation<'a> {
 
 impl ArchiveOperation<'_> {
     async fn add(&self) -> Result<ArchivedTrace, ArchiveApiError> {
-        let live = self.read(self.tenant, MemberSelection::Local).await?;
-        let (spans, archived) = self.synchronize(&live).await?;
-        let uncovered_members = self.uncovered_members(&spans).await?;
-        match archived {
-            Some(archived) => Ok(ArchivedTrace {
-                uncovered_members,
-                ..archived
-            }),
-            None if uncovered_members.is_empty() => Err(ArchiveApiError::not_found("trace not found")),
-            None => Err(uncovered_error(&uncovered_members)),
+        let (spans, mut summary) = self.synchronize(&self.read_live().await?).await?;
+        self.add_members(&spans, &mut summary).await?;
+        match summary.uncovered_members.as_slice() {
+            _ if !spans.is_empty() => Ok(summary),
+            [] if summary.archived_members.is_empty() => Err(ArchiveApiError::not_found("trace not found")),
+            [] => Ok(summary),
+            members => Err(uncovered_error(members)),
         }
     }
 
-    async fn read(&self, tenant: TenantId, members: MemberSelection) -> Result<Vec<Span>, QueryError> {
-        let plan = QueryPlan::traces_by_id(tenant, vec![self.id]);
-        let output = self.runner.run(plan, self.caller.query_request(members)).await?;
+    async fn show(&self) -> Result<ArchivedTrace, ArchiveApiError> {
+        let not_archived = || ArchiveApiError::not_found("the trace is not archived");
+        let (spans, mut summary) = self.synchronize(&[]).await?;
+        // A trace that only other members store may be archived there.
+        let has_members = !self.runner.federation().remote_member_names().is_empty();
+        if spans.is_empty() && (!has_members || !self.read_live().await?.is_empty()) {
+            return Err(not_archived());
+        }
+        self.add_members(&spans, &mut summary).await?;
+        if spans.is_empty() && summary.archived_members.is_empty() {
+            return Err(not_archived());
+        }
+        Ok(summary)
+    }
+
+    async fn read_live(&self) -> Result<Vec<Span>, QueryError> {
+        let plan = QueryPlan::traces_by_id(self.tenant, vec![self.id]);
+        let output = self.runner.run(plan, self.caller.query_request()).await?;
         into_spans(output.result)
     }
 
-    /// Adds `live` to the archive. Returns all archived spans of the trace, and their summary if there are any.
-    async fn synchronize(&self, live: &[Span]) -> Result<(Vec<Span>, Option<ArchivedTrace>), ArchiveApiError> {
-        let request = self.caller.query_request(MemberSelection::Local);
+    /// Adds `live` to the archive. Returns all archived spans of the trace, and their summary.
+    async fn synchronize(&self, live: &[Span]) -> Result<(Vec<Span>, ArchivedTrace), ArchiveApiError> {
+        let request = self.caller.query_request();
         let session = self.runner.begin_on(self.archive.clone(), self.tenant, request).await?;
         let plan = QueryPlan::traces_by_id(self.tenant, vec![self.id]);
         // Reading first ensures that nothing is written to an archive that is this deployment itself.
@@ -138,36 +146,58 @@ impl ArchiveOperation<'_> {
             spans = into_spans(session.execute(plan).await?)?;
             verify_copy(live, &spans, rejection.as_deref())?;
         }
-        let mut summary = None;
+        let mut summary = ArchivedTrace {
+            trace_id: self.id.to_string(),
+            spans: spans.len() as u64,
+            expires_on: None,
+            archived_members: Vec::new(),
+            uncovered_members: Vec::new(),
+        };
         if let Some(start) = spans.iter().map(|span| span.start).min() {
             // The copy exists even if the limits are unknown, as when the tenant has reached its quota.
             let limits = self.archive.import.limits(&session, self.tenant).await.ok();
             let retention_days = limits.and_then(|limits| limits.retention_days);
             let last_day = retention_days.map(|days| start.day().saturating_add(days));
-            summary = Some(ArchivedTrace {
-                trace_id: self.id.to_string(),
-                spans: spans.len() as u64,
-                expires_on: last_day.map(|day| day.saturating_add(1).to_string()),
-                uncovered_members: Vec::new(),
-            });
+            summary.expires_on = last_day.map(|day| day.saturating_add(1).to_string());
         }
         session.mark_completed();
         Ok((spans, summary))
     }
 
-    /// Returns the members that have spans of the trace beyond `archived`.
-    async fn uncovered_members(&self, archived: &[Span]) -> Result<Vec<String>, QueryError> {
-        let members = self.runner.federation().remote_member_names();
+    /// Names the other members that have spans of the trace. `archived` are the spans in this deployment's archive.
+    async fn add_members(&self, archived: &[Span], summary: &mut ArchivedTrace) -> Result<(), QueryError> {
+        let mut members = self.runner.federation().members().to_vec();
+        members.retain(|member| !member.is_local());
+        if members.is_empty() {
+            return Ok(());
+        }
+        let request = self.caller.query_request();
+        let user = request.caller.user.clone();
+        let session = self.runner.begin(self.caller.tenant, None, request).await?;
+        let reader = FragmentReader {
+            context: session.context(),
+            user,
+            tenant: self.caller.tenant,
+            id: self.id,
+        };
         let mut reads = Vec::new();
         for member in &members {
-            reads.push(self.read(self.caller.tenant, MemberSelection::Named(vec![member.clone()])));
+            reads.push(reader.read(member));
         }
         let fragments = try_join_all(reads).await?;
-        let uncovered = members
-            .into_iter()
-            .zip(fragments)
-            .filter(|(_, spans)| count_missing(spans, archived) > 0);
-        Ok(uncovered.map(|(member, _)| member).collect())
+        session.mark_completed();
+
+        // During a move, several members store the same spans, and one archived copy is enough.
+        let in_members = fragments.iter().flat_map(|fragment| &fragment.archived);
+        let all_archived: Vec<Span> = archived.iter().chain(in_members).cloned().collect();
+        for (member, fragment) in members.iter().zip(&fragments) {
+            if count_missing(&fragment.live, &all_archived) > 0 {
+                summary.uncovered_members.push(member.name.clone());
+            } else if !fragment.archived.is_empty() {
+                summary.archived_members.push(member.name.clone());
+            }
+        }
+        Ok(())
     }
 }
 
@@ -196,11 +226,4 @@ fn count_missing(expected: &[Span], archived: &[Span]) -> usize {
         .iter()
         .filter(|span| !archived.contains(&span.identity()))
         .count()
-}
-
-fn into_spans(result: QueryResult) -> Result<Vec<Span>, QueryError> {
-    match result {
-        QueryResult::Traces { found, .. } => Ok(found.into_iter().flat_map(|found| found.trace.spans).collect()),
-        _ => Err(QueryError::unexpected()),
-    }
 }

@@ -58,10 +58,10 @@ impl ArchiveCaller {
         Err(ArchiveApiError::new(StatusCode::FORBIDDEN, reason))
     }
 
-    /// Returns a request whose results are neither partial nor truncated.
-    pub(super) fn query_request(&self, members: MemberSelection) -> QueryRequest {
+    /// Returns a request for this deployment, whose results are neither partial nor truncated.
+    pub(super) fn query_request(&self) -> QueryRequest {
         let mut caller = self.identity.clone();
-        caller.scope.members = members;
+        caller.scope.members = MemberSelection::Local;
         QueryRequest {
             caller,
             text: "an archive request".to_owned(),

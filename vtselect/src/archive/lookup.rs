@@ -1,7 +1,7 @@
 //! Runs the plans that open a trace on the live storage and on the archive at the same time.
 //!
 //! Traces and rows come from both, and their consumers remove duplicate spans. Groups cannot be deduplicated, so those
-//! of the archive are used only if the live storage has none.
+//! of the archive are used only if the live storage has none. `members` relies on the duplicates.
 
 use super::deployment::{Archive, READ_FAILURE};
 use common_macros::boxed_async;

@@ -6,6 +6,7 @@
 //! | `deployment`, `import` | Read from the archive, and write to it |
 //! | `lookup` | Adds the archive to the plans that open a trace |
 //! | `archiver` | Copies a trace, and verifies the copy |
+//! | `members` | Checks which other members have archived their spans of a trace |
 //! | `caller`, `handlers` | Access control and the HTTP API |
 
 mod archiver;
@@ -14,6 +15,7 @@ mod deployment;
 mod handlers;
 mod import;
 mod lookup;
+mod members;
 
 pub(crate) use archiver::Archiver;
 pub(crate) use caller::ArchiveCaller;

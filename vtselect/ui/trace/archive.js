@@ -8,7 +8,7 @@ import { pluralize } from '../shared/format.js';
 import { button, toSentence } from '../shared/notice.js';
 import { showToast } from '../shared/toast.js';
 
-/** @typedef {{ spans: number, expires_on: string | null, uncovered_members?: string[] }} ArchivedTrace */
+/** @typedef {{ spans: number, expires_on: string | null, archived_members?: string[], uncovered_members?: string[] }} ArchivedTrace */
 
 /** Visible only to users who may archive. @param {string} traceId @param {AbortSignal} signal */
 export function archiveControl(traceId, signal) {
@@ -21,9 +21,10 @@ export function archiveControl(traceId, signal) {
   /** @param {string} text @param {string} [className] */
   const showState = (text, className = 'second') => setChildren(state, make('span', { class: className }, text));
   /** @param {ArchivedTrace} copy */
-  const showCopy = ({ spans, expires_on: expiry, uncovered_members: members }) => {
+  const showCopy = ({ spans, expires_on: expiry, archived_members: others, uncovered_members: members }) => {
+    const elsewhere = others ? `. Further spans are archived in: ${others.join(', ')}` : '';
     const rest = members ? `. Further spans must be archived in: ${members.join(', ')}` : '';
-    showState(`${pluralize(spans, 'span')} archived${expiry ? `, expiring on ${expiry}` : ''}${rest}`);
+    showState(`${pluralize(spans, 'span')} archived${expiry ? `, expiring on ${expiry}` : ''}${elsewhere}${rest}`);
     action.textContent = 'Archive again';
     action.title = 'Adds the spans that arrived since';
   };
