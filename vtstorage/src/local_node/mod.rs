@@ -1,6 +1,7 @@
 //! The API of this storage node for other nodes. It combines the engine, the stored hints and the cluster membership
 //! behind one interface.
 
+mod held_extent;
 mod hint_recipients;
 mod notices;
 
@@ -19,10 +20,10 @@ use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_plan::contract::{QueryContext, QueryError, WriteError};
-use common_plan::query::QueryShape;
 use common_plan::wire::WireSchema;
 use common_server::rpc::{NodeHandshake, PROTOCOL_VERSION};
-use futures::{StreamExt, TryFutureExt};
+use futures::{StreamExt, TryFutureExt, TryStreamExt};
+use held_extent::{check_extent_held, fail_pull_unless_held};
 use notices::NoticeBoard;
 use std::sync::Arc;
 use std::time::Duration;
@@ -179,8 +180,8 @@ impl LocalNode {
 
     /// Waits for a state that the query can run under: the one it was planned with, or a later one in which this node
     /// holds the same data. As a last resort an earlier state is also accepted, because a node without a quorum
-    /// receives no newer one.
-    async fn catch_up_for_query(&self, query: &NodeQuery) -> Result<(), QueryError> {
+    /// receives no newer one. Returns true if this node holds the query's extent.
+    async fn catch_up_for_query(&self, query: &NodeQuery) -> Result<bool, QueryError> {
         self.cluster.record_client_version(query.version);
         let local_version = self.cluster.state().map_or(0, |state| state.version);
         let is_behind = local_version < query.version && !query.last_resort;
@@ -202,13 +203,13 @@ impl LocalNode {
         let tiering = self.tiering.as_ref().filter(|tiering| tiering.is_in_use());
         let Some(tiering) = tiering.filter(|_| !extent.ranges.is_empty()).cloned() else {
             let results = self.replicas.query(plan, extent, context)?;
-            return check_extent_held(&self.cluster, &query).map(|()| results);
+            return check_extent_held(&self.cluster, &query).map(|is_held| with_sync_status(results, is_held));
         };
         // Start the query inside the stream: clients consider a node down if its response does not begin immediately.
         let cluster = self.cluster.clone();
         let results = async move {
             let results = tiering.query_within(plan, extent, context).await?;
-            check_extent_held(&cluster, &query).map(|()| results)
+            check_extent_held(&cluster, &query).map(|is_held| with_sync_status(results, is_held))
         };
         Ok(results.try_flatten_stream().boxed())
     }
@@ -237,20 +238,6 @@ impl LocalNode {
         } else {
             unavailable("spans are still being written in the requested epochs")
         }
-    }
-}
-
-/// Rejects a query that was planned with an older state if its data is now on other nodes. The catalog is not
-/// partitioned by slot.
-fn check_extent_held(cluster: &ClusterNode, query: &NodeQuery) -> Result<(), QueryError> {
-    let Some(state) = cluster.state() else {
-        return Err(QueryError::Unavailable("this node has not joined a cluster yet".into()));
-    };
-    let is_partitioned_by_slot = !matches!(query.plan.shape, QueryShape::Catalog(_));
-    if !is_partitioned_by_slot || state.version <= query.version || state.holds(cluster.id(), &query.extent) {
-        Ok(())
-    } else {
-        Err(QueryError::Unavailable("the placement has changed".into()))
     }
 }
 
@@ -329,7 +316,7 @@ impl StorageNode for LocalNode {
     }
 
     async fn query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
-        self.catch_up_for_query(&query).await?;
+        let was_held = self.catch_up_for_query(&query).await?;
         // A query with an empty extent is a liveness probe.
         let skips_lease_wait = query.extent.ranges.is_empty() || query.last_resort;
         let wait = if skips_lease_wait {
@@ -356,9 +343,7 @@ impl StorageNode for LocalNode {
             self.replicas.apply_state(&state);
         }
         let results = self.start_query(query, context)?;
-        Ok(results
-            .map(move |part| part.map(|part| with_sync_status(part, in_sync)))
-            .boxed())
+        Ok(with_sync_status(results, in_sync && was_held))
     }
 }
 
@@ -368,13 +353,14 @@ fn out_of_sync_response() -> NodeResponseStream {
 }
 
 /// Marks the final part as in sync only if both the store and the cluster consider this node in sync.
-fn with_sync_status(part: NodeResponsePart, node_in_sync: bool) -> NodeResponsePart {
-    match part {
+fn with_sync_status(results: NodeResponseStream, node_in_sync: bool) -> NodeResponseStream {
+    let mark = move |part| match part {
         NodeResponsePart::End { in_sync } => NodeResponsePart::End {
             in_sync: in_sync && node_in_sync,
         },
         part => part,
-    }
+    };
+    results.map_ok(mark).boxed()
 }
 
 #[boxed_async]
@@ -424,7 +410,9 @@ impl PeerNode for LocalNode {
 
     async fn pull(&self, pull: SpanPullRequest) -> Result<PullItemStream, WriteError> {
         self.check_can_serve_pull(&pull).await?;
-        serve_pull(self.replicas.clone(), pull)
+        let extent = pull.extent.clone();
+        let items = serve_pull(self.replicas.clone(), pull)?;
+        Ok(fail_pull_unless_held(self.cluster.clone(), extent, items))
     }
 
     async fn tenant_usage(&self, tenants: Vec<TenantId>) -> Result<NodeTenantUsage, WriteError> {

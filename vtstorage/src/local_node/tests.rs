@@ -1,16 +1,17 @@
-//! Tests of writes that are addressed to a lost disk or a removed node, and of queries to a node that is behind.
+//! Tests of writes that are addressed to a lost disk or a removed node, and of reads from a node that is behind or has
+//! given its slots away.
 
 use super::*;
 use crate::lifecycle::LocalMetadataStore;
 use crate::local_node::hint_recipient_lookup;
 use crate::snapshots::SnapshotManager;
 use common_cluster::{ClusterCommand, RequestPart, Slot, SlotSet, TransferSpec};
-use common_cluster::{ErasureChange, ErasureId, ErasureRequest, Extent};
+use common_cluster::{ErasureChange, ErasureId, ErasureRequest, Extent, ExtentRange, PullScope};
 use common_model::date::Date;
 use common_model::erasure::ErasureTarget;
 use common_model::ids::{Epoch, RequestId, TenantId};
+use common_model::time::UnixNanos;
 use common_plan::query::{CatalogQuery, QueryPlan};
-use futures::TryStreamExt;
 use std::collections::BTreeSet;
 use vtstorage_engine::store::testing::{assert_contains_exactly, message, open, spans, trace_id};
 use vtstorage_raft::testing::{new_member, single_node_cluster};
@@ -42,6 +43,136 @@ async fn wait_for_state(cluster: &ClusterNode, is_met: impl Fn(&ClusterState) ->
     state.unwrap()
 }
 
+/// Gives all slots to `new_owner`, and begins transfer 1, which moves their spans.
+async fn begin_drain(cluster: &ClusterNode, before: &ClusterState, new_owner: NodeId) {
+    let id = cluster.id();
+    let slots = before.settings.slots;
+    let all = TransferSpec {
+        slots: SlotSet::all(slots),
+        epochs: (before.epoch, before.epoch),
+        from: id,
+        to: new_owner,
+        replaces: Some(id),
+    };
+    for command in [
+        ClusterCommand::Drain { node: id },
+        ClusterCommand::Place {
+            epoch: before.epoch,
+            owners: vec![vec![new_owner]; usize::from(slots)],
+            last_day: Date(20_000),
+        },
+        ClusterCommand::Seal { epoch: before.epoch },
+        ClusterCommand::PlanTransfers(vec![all]),
+        ClusterCommand::BeginTransfer { id: 1 },
+    ] {
+        cluster.propose(command).await.unwrap();
+    }
+    wait_for_state(cluster, |state| !state.transfers.running.is_empty()).await;
+}
+
+/// A node whose spans are being transferred to another one.
+struct Donor {
+    local: LocalNode,
+    extent: Extent,
+    _dir: tempfile::TempDir,
+}
+
+impl Donor {
+    async fn start() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = open(dir.path(), &[]);
+        let cluster = Arc::new(single_node_cluster().await);
+        let local = LocalNode::new(engine.clone(), engine.hints(1 << 20), cluster.clone(), Duration::ZERO);
+        let is_settled = |state: &ClusterState| state.tracks_hint_holders() && state.today.is_some();
+        let before = wait_for_state(&cluster, is_settled).await;
+        for node in [2, 3] {
+            let add = ClusterCommand::AddMember(new_member(node));
+            cluster.propose(add).await.unwrap();
+        }
+        begin_drain(&cluster, &before, NodeId(2)).await;
+        let slots = before.settings.slots;
+        let ranges = vec![ExtentRange {
+            epochs: (before.epoch, before.epoch),
+            slots: SlotSet::all(slots),
+        }];
+        Self {
+            local,
+            extent: Extent { slots, ranges },
+            _dir: dir,
+        }
+    }
+
+    /// Returns the version of a state in which the node no longer holds the extent.
+    async fn complete_transfer(&self) -> u64 {
+        let cluster = &self.local.cluster;
+        let complete = ClusterCommand::CompleteTransfer { id: 1, attempt: 1 };
+        cluster.propose(complete).await.unwrap();
+        let has_moved = |state: &ClusterState| !state.holds(cluster.id(), &self.extent);
+        wait_for_state(cluster, has_moved).await.version
+    }
+
+    /// Returns the last part of the response.
+    async fn query(&self, plan: &QueryPlan, version: u64, last_resort: bool) -> Result<NodeResponsePart, QueryError> {
+        let query = NodeQuery {
+            plan: plan.clone(),
+            version,
+            extent: self.extent.clone(),
+            last_resort,
+        };
+        let response = self.local.query(query, QueryContext::unlimited()).await?;
+        let mut parts: Vec<_> = response.try_collect().await?;
+        Ok(parts.pop().unwrap())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn moved_spans_are_not_read_whatever_version_a_query_carries() {
+    let donor = Donor::start().await;
+    let plans = [
+        QueryPlan::traces_by_id(TenantId(0), vec![trace_id(1)]),
+        QueryPlan::catalog(TenantId(0), CatalogQuery::Services),
+    ];
+    for plan in &plans {
+        donor.query(plan, 0, false).await.unwrap();
+    }
+    let version = donor.complete_transfer().await;
+    for plan in &plans {
+        for (version, last_resort) in [(version, false), (version - 1, false), (version - 1, true)] {
+            let error = donor.query(plan, version, last_resort).await.unwrap_err();
+            assert!(error.to_string().contains("the placement has changed"), "{error}");
+        }
+        // Without a quorum, the node cannot learn whether the extent is its own in the client's state.
+        let end = donor.query(plan, u64::MAX, true).await.unwrap();
+        assert_eq!(end, NodeResponsePart::End { in_sync: false });
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pull_fails_if_its_spans_move_before_it_ends() {
+    let donor = Donor::start().await;
+    let step = PullScope::NextStep {
+        from: UnixNanos(0),
+        max_bytes: 1 << 20,
+    };
+    let pull = |scope| {
+        donor.local.pull(SpanPullRequest {
+            extent: donor.extent.clone(),
+            scope,
+            version: 0,
+        })
+    };
+    let mut unread = Vec::new();
+    for scope in [step, PullScope::All] {
+        pull(scope).await.unwrap().try_collect::<Vec<_>>().await.unwrap();
+        unread.push(pull(scope).await.unwrap());
+    }
+    donor.complete_transfer().await;
+    for items in unread {
+        let error = items.try_collect::<Vec<_>>().await.unwrap_err();
+        assert!(error.to_string().contains("no longer a replica"), "{error}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_was_drained_and_has_left_keeps_no_hints() {
     let dir = tempfile::tempdir().unwrap();
@@ -66,28 +197,14 @@ async fn a_node_that_was_drained_and_has_left_keeps_no_hints() {
         .await
         .unwrap();
     let generation = marked.generation.unwrap();
-    let all = TransferSpec {
-        slots: SlotSet::all(slots),
-        epochs: (before.epoch, before.epoch),
-        from: id,
-        to: new_owner,
-        replaces: Some(id),
+    let register = ClusterCommand::RegisterHintHolder {
+        holder: id,
+        target,
+        generation,
     };
+    cluster.propose(register).await.unwrap();
+    begin_drain(&cluster, &before, new_owner).await;
     for command in [
-        ClusterCommand::RegisterHintHolder {
-            holder: id,
-            target,
-            generation,
-        },
-        ClusterCommand::Drain { node: id },
-        ClusterCommand::Place {
-            epoch: before.epoch,
-            owners: vec![vec![new_owner]; usize::from(slots)],
-            last_day: Date(20_000),
-        },
-        ClusterCommand::Seal { epoch: before.epoch },
-        ClusterCommand::PlanTransfers(vec![all]),
-        ClusterCommand::BeginTransfer { id: 1 },
         ClusterCommand::CompleteTransfer { id: 1, attempt: 1 },
         // The other nodes do not exist, so none can replace this node as voter, after which it would leave by itself.
         ClusterCommand::Remove { node: id },

@@ -84,7 +84,7 @@ pub struct NodeQuery {
     /// Version of the cluster state that the extent was computed from. A node that is behind waits for that version or
     /// rejects the query.
     pub version: u64,
-    /// Ignored for [`common_plan::query::QueryShape::Catalog`], because a node's catalog is not divided by slot.
+    /// The node must hold it. A [`common_plan::query::QueryShape::Catalog`] also returns the names in other slots.
     pub extent: Extent,
     /// True if no node is known to have all the data, so a possibly incomplete result is acceptable. The node waits
     /// neither for a read lease nor for a newer state, because neither is available without a quorum of storage nodes.

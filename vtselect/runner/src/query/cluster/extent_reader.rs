@@ -148,7 +148,7 @@ impl ExtentReader {
         Self::run_from(fanout, plan, None, extent).await.map(drop)
     }
 
-    /// Like [`Self::run`], but first tries `preferred`, which must hold the whole extent. If the plan needs whole
+    /// Like [`Self::run`], but first tries `preferred`, if it still holds the whole extent. If the plan needs whole
     /// traces, reads that would split a slot between nodes are returned instead of being started.
     pub(super) async fn run_from(
         fanout: FanoutContext,
@@ -179,7 +179,9 @@ impl ExtentReader {
     /// Starts the first attempts.
     fn start(&mut self, preferred: Option<NodeId>, pending: PendingExtent) -> Result<(), QueryError> {
         let state = self.fanout.state()?;
-        if let Some(id) = preferred.filter(|id| self.fanout.is_usable(&state, *id)) {
+        // The node was chosen in an earlier state. Nodes of earlier releases trust a query with the current version.
+        let can_read = |id: &NodeId| self.fanout.is_usable(&state, *id) && state.holds(*id, &pending.extent);
+        if let Some(id) = preferred.filter(can_read) {
             self.spawn_attempt(&state, id, pending, LastResort(false));
             return Ok(());
         }

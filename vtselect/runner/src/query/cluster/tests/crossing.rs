@@ -180,6 +180,43 @@ async fn results_are_exact_with_nodes_of_any_release() {
     }
 }
 
+/// Moves the first epoch of all slots from node 1 to `target`.
+fn complete_transfer(cluster: &FakeQueryCluster, target: NodeId) {
+    let mut state = cluster.state.lock();
+    state.version += 1;
+    for history in &mut state.placement.slots {
+        history[0].replicas = vec![target];
+    }
+    let mut moved = cluster.nodes[&NodeId(1)].spans.lock();
+    cluster.nodes[&target].spans.lock().append(&mut moved);
+}
+
+/// Like nodes of earlier releases, the fake nodes respond from what they have left.
+#[tokio::test(start_paused = true)]
+async fn results_are_exact_if_spans_move_between_any_two_steps() {
+    const STEP: Duration = Duration::from_millis(10);
+    for plan in [
+        graph(CallFunction::Calls),
+        counts_by_root(),
+        best(1_000, TraceOrder::Newest),
+    ] {
+        for target in [NodeId(2), NodeId(3)] {
+            for steps_before in 0..5 {
+                let mut fixture = cluster(|_, epoch| vec![epoch.into()]);
+                fill(&mut fixture, 3);
+                for id in 1..=3 {
+                    fixture.cluster.set_fault(id, FakeNodeFault::ScansFor(STEP));
+                }
+                let transfer = async {
+                    tokio::time::sleep(STEP * steps_before + STEP / 2).await;
+                    complete_transfer(&fixture.cluster, target);
+                };
+                tokio::join!(check(&fixture, &plan), transfer);
+            }
+        }
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn slots_are_split_when_their_only_complete_replica_fails() {
     for fault in [
