@@ -1,24 +1,20 @@
-//! Insert and select hosts: the production sink and source, with clients that write, retry, read and verify.
+//! The production sink and source, with clients that write, retry, read and verify.
 
-use super::history::{History, SpanIdentity};
+use super::history::{CheckedQuery, History, SpanIdentity};
+use super::interrupted::InterruptedRequests;
 use super::rng::SimRng;
 use super::rpc::SimNetwork;
-use super::store::TODAY;
+use super::spans::{encode_spans, identity, request_spans};
 use super::view::SimClusterView;
-use bytes::Bytes;
 use common_cluster::ClusterView as _;
-use common_model::ids::{Epoch, RequestId, SpanId, TenantId, TraceId};
-use common_model::span::Span;
+use common_model::ids::{Epoch, RequestId, TenantId};
 use common_model::time::TimeRange;
 use common_plan::contract::{BatchWrite, PlanOptions, QueryContext, QueryError, SpanSink as _, SpanSource, WriteError};
 use common_plan::query::{
     QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanFilter,
 };
 use futures::StreamExt as _;
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span as OtlpSpan};
 use parking_lot::Mutex;
-use prost::Message as _;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -33,8 +29,8 @@ pub const TENANT: TenantId = TenantId(0);
 /// shorter.
 const EPOCH_SWITCH_WINDOW: Duration = Duration::from_secs(3);
 const WRITERS: u64 = 3;
-/// Transfers are divided into steps by start time.
-const REQUESTS_PER_START_TIME: u64 = 100;
+/// One in this many requests is [interrupted](super::interrupted). It is odd, so that both ends of calls are.
+const INTERRUPTED_ONE_IN: u64 = 21;
 /// One in this many requests is not retried after a failure, and may stay on some replicas only.
 const ABANDONED_ONE_IN: u64 = 4;
 /// One in this many is sent again although it was acknowledged, as from a queue that is replayed.
@@ -43,6 +39,8 @@ const REPLAYED_ONE_IN: u64 = 25;
 const REPLAY_BACKLOG: usize = 6;
 /// Longer than any query is allowed to take.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
+/// A query measures its own deadline on the real clock, which must not influence a run.
+const REAL_TIME_LIMIT: Duration = Duration::from_secs(3_600);
 const QUERY_MEMORY_LIMIT: usize = 1 << 30;
 
 /// A client's write request.
@@ -57,23 +55,9 @@ struct ClientRequest {
 }
 
 impl ClientRequest {
-    /// Creates six spans in three traces. The traces are shared with the previous or the next request.
     fn new(seed: u64, number: u64) -> Self {
-        let start = TODAY.start().0 + number / REQUESTS_PER_START_TIME;
-        let span = |n: u64| OtlpSpan {
-            trace_id: trace_id(seed, number / 2 * 3 + n % 3).0.to_vec(),
-            span_id: (number * 10 + n + 1).to_be_bytes().to_vec(),
-            name: format!("span {n}"),
-            start_time_unix_nano: start,
-            end_time_unix_nano: start,
-            ..OtlpSpan::default()
-        };
-        let spans: Vec<OtlpSpan> = (0..6).map(span).collect();
-        let identity = |n: u64| {
-            let trace = trace_id(seed, number / 2 * 3 + n % 3);
-            (trace, SpanId((number * 10 + n + 1).to_be_bytes()))
-        };
-        let otlp = encode_request(spans);
+        let spans = request_spans(seed, number);
+        let otlp = encode_spans(&spans);
         Self {
             number,
             batch: BatchWrite {
@@ -81,7 +65,7 @@ impl ClientRequest {
                 request_id: RequestId::from_body(TENANT, &otlp),
                 otlp,
             },
-            spans: (0..6).map(identity).collect(),
+            spans: spans.iter().map(identity).collect(),
             epoch_range: None,
             is_retry: false,
         }
@@ -118,38 +102,6 @@ impl EpochTracker {
     }
 }
 
-fn encode_request(spans: Vec<OtlpSpan>) -> Bytes {
-    let scope = ScopeSpans {
-        spans,
-        ..ScopeSpans::default()
-    };
-    let group = ResourceSpans {
-        scope_spans: vec![scope],
-        ..ResourceSpans::default()
-    };
-    let request = ExportTraceServiceRequest {
-        resource_spans: vec![group],
-    };
-    Bytes::from(request.encode_to_vec())
-}
-
-/// Encodes spans as an OTLP request, in the form in which the clients send them.
-pub fn encode_spans(spans: &[&Span]) -> Bytes {
-    let span = |span: &&Span| OtlpSpan {
-        trace_id: span.trace_id.0.to_vec(),
-        span_id: span.span_id.0.to_vec(),
-        name: span.name.to_string(),
-        start_time_unix_nano: span.start.0,
-        end_time_unix_nano: span.start.0,
-        ..OtlpSpan::default()
-    };
-    encode_request(spans.iter().map(span).collect())
-}
-
-fn trace_id(seed: u64, number: u64) -> TraceId {
-    TraceId((u128::from(seed) << 64 | u128::from(number + 1)).to_be_bytes())
-}
-
 #[derive(Default)]
 struct RequestQueue {
     /// Failed requests, which any insert host may retry.
@@ -173,6 +125,8 @@ pub struct SimWorkload {
     seed: u64,
     queue: Arc<Mutex<RequestQueue>>,
     history: History,
+    /// `None` if no request is interrupted.
+    interrupted: Option<InterruptedRequests>,
 }
 
 /// A request in flight. If its host crashes, the request is queued for a retry on another host.
@@ -193,11 +147,12 @@ impl Drop for InFlightRequest<'_> {
 }
 
 impl SimWorkload {
-    pub fn new(seed: u64, history: History) -> Self {
+    pub fn new(seed: u64, history: History, interrupted: Option<InterruptedRequests>) -> Self {
         Self {
             seed,
             queue: Arc::default(),
             history,
+            interrupted,
         }
     }
 
@@ -244,6 +199,14 @@ impl SimWorkload {
         let Some(request) = in_flight.request.clone() else {
             return;
         };
+        if let Some(interrupted) = &self.interrupted
+            && request.number.is_multiple_of(INTERRUPTED_ONE_IN)
+        {
+            in_flight.request = None;
+            let spans = request_spans(self.seed, request.number);
+            let id = request.batch.request_id;
+            return interrupted.send(view, request.number, id, &spans).await;
+        }
         let mut write = sink.write(request.batch);
         // The sink moves on to a newer placement in the middle of an attempt if all owners of a slot reject it.
         let watched_write = poll_fn(|context| {
@@ -301,16 +264,14 @@ pub async fn run_insert_host(
     Ok(())
 }
 
-/// Runs a select host with a client that repeatedly reads all spans. It reads less often once `writes_ended` is set.
-pub async fn run_select_host(
+/// Runs a client that repeatedly reads all spans. It reads less often once `writes_ended` is set.
+pub async fn read_all_spans(
     host: String,
     history: History,
-    (network, addrs): (SimNetwork, Vec<String>),
+    view: Arc<SimClusterView>,
     mut rng: SimRng,
     writes_ended: Arc<AtomicBool>,
-) -> turmoil::Result {
-    let view = SimClusterView::start(network, addrs);
-    view.wait_for_state().await;
+) {
     let source = ClusterSource::new(view);
     loop {
         read(&host, &history, &source, rng.below(3) > 0).await;
@@ -324,14 +285,22 @@ pub async fn run_select_host(
     }
 }
 
+pub fn query_context(options: PlanOptions) -> QueryContext {
+    QueryContext::new(REAL_TIME_LIMIT, QUERY_MEMORY_LIMIT).with_options(options)
+}
+
 async fn read(host: &str, history: &History, source: &ClusterSource, allow_partial: bool) {
-    let required = history.required_spans();
-    let context = QueryContext::new(QUERY_TIMEOUT, QUERY_MEMORY_LIMIT).with_options(PlanOptions {
+    let query = CheckedQuery {
+        name: host,
+        started: history.now(),
+        returns_calls: false,
+    };
+    let context = query_context(PlanOptions {
         partial_allowed: allow_partial,
         ..PlanOptions::default()
     });
     match timeout(QUERY_TIMEOUT, query_all_spans(source, context.clone())).await {
-        Ok(Ok(spans)) => history.check_result(host, &required, &spans, context.is_partial()),
+        Ok(Ok(spans)) => history.check_result(query, &spans, context.is_partial()),
         Ok(Err(QueryError::Unavailable(_))) => history.query_unavailable(),
         Ok(Err(error)) => history.record_violation(format!("{host} got an error: {error}")),
         Err(_) => history.record_violation(format!("{host} got no response within {QUERY_TIMEOUT:?}")),
@@ -339,7 +308,7 @@ async fn read(host: &str, history: &History, source: &ClusterSource, allow_parti
 }
 
 /// Queries all spans.
-async fn query_all_spans(source: &ClusterSource, context: QueryContext) -> Result<Vec<Span>, QueryError> {
+async fn query_all_spans(source: &ClusterSource, context: QueryContext) -> Result<Vec<SpanIdentity>, QueryError> {
     let plan = QueryPlan {
         tenant: TENANT,
         range: TimeRange::ALL,
@@ -357,7 +326,7 @@ async fn query_all_spans(source: &ClusterSource, context: QueryContext) -> Resul
             return Err(QueryError::Storage("unexpected result shape".into()));
         };
         spans.extend(parts.into_iter().flat_map(|part| match part {
-            ResultRowBatch::Spans(spans) => spans,
+            ResultRowBatch::Spans(spans) => spans.iter().map(identity).collect(),
             ResultRowBatch::Columns(_) => Vec::new(),
         }));
     }

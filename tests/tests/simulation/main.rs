@@ -2,7 +2,8 @@
 //! and select hosts. A seed determines the faults: crashes that lose unsynced data, network partitions (also one-way),
 //! lost, delayed and reordered messages, clocks that are off by days, disks that fill up or reject writes, slow nodes,
 //! zone outages, corrupt blocks, and machines that are rolled back to a snapshot. Clients abandon some failed requests,
-//! and repeat some acknowledged ones much later.
+//! and repeat some acknowledged ones much later. Some requests reach only one replica ([`interrupted`]), and some of
+//! those are erased ([`erasure`]). [`slow_queries`] outlast transfers.
 //!
 //! The seed also determines the [`scenario`]: joins, drains, repairs, zones and the sizes of the disks. Nodes are
 //! restarted during the transfers that these cause. Every run ends with a long outage on small disks.
@@ -13,9 +14,12 @@
 //!
 //! The invariants are:
 //!
-//! - A span that was acknowledged before a query started is in its result, unless the result is marked as partial.
+//! - A span that was acknowledged before a query started is in its result, unless it is erased or the result is
+//!   marked as partial.
 //! - No result contains a span that was never sent. None contains a span twice, except one that was repeated under
 //!   another placement, until the replicas are verified.
+//! - An erasure by filter covers every span that a replica had stored, or its search has a caveat. Once it is done,
+//!   only a partial result may contain these spans.
 //! - A repair causes neither a rejected write nor a deleted partition.
 //! - No term has two leaders.
 //! - After the last fault, all nodes get in sync, all writes succeed, results are complete, and the owners of each slot
@@ -35,8 +39,10 @@
 mod clients;
 mod copies;
 mod entropy;
+mod erasure;
 mod faults;
 mod history;
+mod interrupted;
 mod lifecycle;
 mod operator;
 mod rng;
@@ -44,7 +50,9 @@ mod rpc;
 mod scaling;
 mod scenario;
 mod seeds;
+mod slow_queries;
 mod space;
+mod spans;
 mod storage;
 mod store;
 mod view;

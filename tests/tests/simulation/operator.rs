@@ -56,7 +56,7 @@ pub async fn operate(
 
 /// Proposes a command to random nodes until it is applied, was already applied, or is rejected. A drain is rejected if
 /// there are only as many nodes as replicas.
-async fn propose_with_retries(network: &SimNetwork, addrs: &[String], rng: &mut SimRng, command: ClusterCommand) {
+pub async fn propose_with_retries(network: &SimNetwork, addrs: &[String], rng: &mut SimRng, command: ClusterCommand) {
     loop {
         let command = command.clone();
         let call = network.call(rng.choose::<String>(addrs), move |callee: Arc<RpcHandler>| async move {

@@ -169,14 +169,14 @@ impl SimCluster {
     /// Writes a few hundred spans and returns the id of one of their traces.
     async fn write(&self) -> TraceId {
         let history = History::default();
-        let load = SimWorkload::new(SEED, history.clone());
+        let load = SimWorkload::new(SEED, history.clone(), None);
         let insert = clients::run_insert_host(load.clone(), self.network.clone(), self.addrs(), SimRng::new(SEED, 10));
         let insert = spawn_local(insert);
         sleep(WRITE_DURATION).await;
         load.end_after(0);
         self.wait_until("written", |_| load.is_written()).await;
         insert.abort();
-        history.required_spans().first().expect("spans were acknowledged").0
+        history.first_acknowledged_trace().expect("spans were acknowledged")
     }
 
     async fn calls_during<T>(&self, work: impl Future<Output = T>) -> CallCounts {

@@ -19,7 +19,8 @@ use vtstorage::local_node::{LocalNode, hint_recipient_lookup};
 use vtstorage::transfer::{PeerLookup, TransferConfig, TransferWorker};
 use vtstorage_raft::disk::MemoryDisk;
 use vtstorage_raft::{
-    ClusterNode, ClusterNodeParams, ConsensusConfig, LocalNodeInfo, PeerDiscovery, PeerResolver, RebalanceConfig,
+    ClusterNode, ClusterNodeParams, ConsensusConfig, ConsensusView, LocalNodeInfo, PeerDiscovery, PeerResolver,
+    RebalanceConfig,
 };
 
 pub const SLOTS: u16 = 16;
@@ -40,6 +41,8 @@ pub type RunningNodes = Arc<Mutex<BTreeMap<String, Arc<ClusterNode>>>>;
 pub struct ReportedStatus {
     in_sync: AtomicBool,
     is_fully_replicated: AtomicBool,
+    /// The terms in which the node has been the leader since they were last taken, with its id.
+    led_terms: Mutex<Vec<(u64, NodeId)>>,
 }
 
 impl ReportedStatus {
@@ -51,6 +54,21 @@ impl ReportedStatus {
     /// True if every span has all its replicas, as reported by `/cluster/in_sync`.
     pub fn is_fully_replicated(&self) -> bool {
         self.is_fully_replicated.load(Ordering::Relaxed)
+    }
+
+    pub fn take_led_terms(&self) -> Vec<(u64, NodeId)> {
+        std::mem::take(&mut self.led_terms.lock())
+    }
+
+    /// Follows every change of the node's Raft state, until Raft stops.
+    async fn watch_leadership(self: Arc<Self>, node: Arc<ClusterNode>) {
+        let record = |view: &ConsensusView| {
+            self.led_terms
+                .lock()
+                .extend(view.is_leader.then(|| (view.term, node.id())));
+            false
+        };
+        let _ = node.wait_for_consensus(record).await;
     }
 
     fn set(&self, in_sync: bool, is_fully_replicated: bool) {
@@ -297,6 +315,7 @@ impl SimMachine {
         };
         self.status.set(false, false);
         if self.polls_status {
+            tokio::spawn(self.status.clone().watch_leadership(cluster.clone()));
             tokio::spawn(self.status.poll_node(cluster.clone()));
         }
         running.lock().insert(self.host.clone(), cluster.clone());
@@ -316,6 +335,7 @@ impl SimMachine {
             &config,
         );
         tokio::spawn(apply_state_changes(cluster.clone(), local.clone(), self.store.clone()));
+        tokio::spawn(self.store.clone().report_erasures(cluster.clone()));
         let recipients = hint_recipient_lookup(peers, cluster.clone());
         let _delivery = HintDelivery::start(self.store, recipients, cluster.clone().hint_actions(), 0);
         let handler = Arc::new(RpcHandler {

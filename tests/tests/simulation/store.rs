@@ -1,15 +1,17 @@
 //! The engine of a simulated node. It keeps spans and hints in memory, on a simulated disk that loses unsynced data in
 //! a crash.
 
+mod erasure;
 mod repair;
 
-use super::clients::{self, TENANT};
+use super::clients::TENANT;
 use super::rng::SimRng;
 use super::space::{SPAN_BYTES, SimSpace};
+use super::spans::encode_spans;
 use bytes::Bytes;
 use common_cluster::{
-    ClusterState, DiskCapacity, Extent, HintCount, NodeId, NodeResponsePart, NodeResponseStream, Placement, PullItem,
-    PullItemStream, PullScope, ReplicaWrite, RequestPart, Slot, SlotDigest, SlotSet, TransferStep,
+    ClusterState, DiskCapacity, ErasureId, Extent, HintCount, NodeId, NodeResponsePart, NodeResponseStream, Placement,
+    PullItem, PullItemStream, PullScope, ReplicaWrite, RequestPart, Slot, SlotDigest, SlotSet, TransferStep,
 };
 use common_macros::boxed_async;
 use common_model::date::Date;
@@ -69,6 +71,7 @@ enum DiskChange {
     Discard(Extent, TimeRange),
     /// Keeps the row with the earliest epoch of each of these spans in each history entry.
     Deduplicate(BTreeSet<SpanId>, Placement),
+    Erase(ErasureId, Vec<TraceId>),
     ForgetRequests,
     MarkRepaired,
 }
@@ -79,6 +82,9 @@ struct DiskContents {
     /// All spans that were ever stored. Only these can have duplicates.
     span_ids: BTreeSet<SpanId>,
     corrupt: Option<CorruptPart>,
+    /// The erasure requests that were applied, and their traces.
+    erasures: BTreeSet<ErasureId>,
+    tombstones: BTreeSet<TraceId>,
     /// The stored requests, for deduplication.
     seen: BTreeSet<(RequestId, Slot, Epoch)>,
     hints: BTreeMap<NodeId, BTreeMap<u64, ReplicaWrite>>,
@@ -105,7 +111,8 @@ impl DiskContents {
     fn apply(&mut self, change: DiskChange) {
         self.sync_marker += 1;
         match change {
-            DiskChange::StoreSpans(request, slot, epoch, spans) => {
+            DiskChange::StoreSpans(request, slot, epoch, mut spans) => {
+                spans.retain(|stored| !self.tombstones.contains(&stored.span.trace_id));
                 self.seen.insert((request, slot, epoch));
                 self.span_ids.extend(spans.iter().map(|stored| stored.span.span_id));
                 self.spans.extend(spans);
@@ -117,6 +124,11 @@ impl DiskContents {
                     let id = stored.span.span_id;
                     !ids.contains(&id) || kept.insert((id, placement.entry_start(stored.slot, stored.epoch)))
                 });
+            }
+            DiskChange::Erase(id, traces) => {
+                self.spans.retain(|stored| !traces.contains(&stored.span.trace_id));
+                self.erasures.insert(id);
+                self.tombstones.extend(traces);
             }
             DiskChange::ForgetRequests => self.seen.clear(),
             DiskChange::MarkRepaired => self.corrupt = None,
@@ -389,8 +401,7 @@ fn split_by_slot(write: &ReplicaWrite, slots: u16) -> Result<Vec<DiskChange>, Wr
 
 /// Encodes spans of one epoch as a transfer message.
 fn transfer_message(epoch: Epoch, stored: &[&StoredSpan]) -> ReplicaWrite {
-    let spans: Vec<&Span> = stored.iter().map(|stored| &stored.span).collect();
-    let otlp = clients::encode_spans(&spans);
+    let otlp = encode_spans(stored.iter().map(|stored| &stored.span));
     let slots: SlotSet = stored.iter().map(|stored| stored.slot).collect();
     let length = otlp.len() as u32;
     ReplicaWrite {
@@ -434,6 +445,8 @@ impl ReplicaStore for SimStore {
         let mut disk = self.disk.lock();
         if disk.placement.0 < state.version {
             disk.placement = (state.version, state.placement.clone());
+            drop(disk);
+            self.apply_erasures(state);
         }
     }
 
@@ -449,7 +462,13 @@ impl ReplicaStore for SimStore {
         let in_sync = self.check_readable(&extent, TimeRange::ALL).is_ok();
         let disk = self.disk.lock();
         let in_extent = |stored: &&StoredSpan| matches!(plan.shape, QueryShape::Catalog(_)) || stored.is_in(&extent);
-        let spans = disk.live.spans.iter().filter(in_extent);
+        // Probes use another tenant.
+        let of_tenant = if plan.tenant == TENANT {
+            &disk.live.spans[..]
+        } else {
+            &[]
+        };
+        let spans = of_tenant.iter().filter(in_extent);
         let spans: Vec<Span> = spans.map(|stored| stored.span.clone()).collect();
         let result = common_memory_store::evaluate_plan(&plan, &spans, &context)?;
         Ok(stream::iter([

@@ -4,14 +4,19 @@ mod outage;
 mod rebalancing;
 
 use super::clients::{self, SimWorkload};
+use super::erasure::ErasureClient;
 use super::faults::{Fault, ScheduledFault, schedule_faults};
 use super::history::{History, RunStats};
+use super::interrupted::InterruptedRequests;
 use super::operator;
 use super::rng::SimRng;
 use super::rpc::SimNetwork;
 use super::scenario::{INITIAL_NODES, Scenario};
+use super::slow_queries::run_slow_queries;
 use super::storage::{RunningNodes, SLOTS, SimMachine, addr};
+use super::view::SimClusterView;
 use common_cluster::{ClusterState, Slot};
+use futures::future::join;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -41,6 +46,7 @@ struct Simulation<'a> {
     running: RunningNodes,
     history: History,
     load: SimWorkload,
+    interrupted: InterruptedRequests,
     network: SimNetwork,
     /// True once the fault period is over.
     faults_ended: Arc<AtomicBool>,
@@ -132,12 +138,14 @@ impl Simulation<'_> {
             });
         }
         let history = History::default();
+        let interrupted = InterruptedRequests::default();
         Self {
             sim,
             machines,
             hosts: storage.iter().chain(clients).cloned().collect(),
             running,
-            load: SimWorkload::new(seed, history.clone()),
+            load: SimWorkload::new(seed, history.clone(), Some(interrupted.clone())),
+            interrupted,
             history,
             down: BTreeMap::new(),
             stopped: BTreeSet::new(),
@@ -154,32 +162,51 @@ impl Simulation<'_> {
         let addrs: Vec<String> = self.machines.keys().map(|host| addr(host)).collect();
         for (index, host) in hosts.iter().enumerate() {
             let load = self.load.clone();
-            let history = self.history.clone();
             let network = self.network.clone();
             let addrs = addrs.clone();
             let rng = SimRng::new(seed, 10 + index as u64);
-            let host_name = host.clone();
             let faults_ended = self.faults_ended.clone();
-            let writes_ended = self.writes_ended.clone();
             match host.split_once('-').map_or("", |(kind, _)| kind) {
                 "insert" => self.sim.host(host.clone(), move || {
                     clients::run_insert_host(load.clone(), network.clone(), addrs.clone(), rng.clone())
                 }),
-                "select" => self.sim.host(host.clone(), move || {
-                    let cluster_access = (network.clone(), addrs.clone());
-                    clients::run_select_host(
-                        host_name.clone(),
-                        history.clone(),
-                        cluster_access,
-                        rng.clone(),
-                        writes_ended.clone(),
-                    )
-                }),
+                "select" => self.start_select_host(seed, host, addrs, rng),
                 _ => self.sim.host(host.clone(), move || {
                     operator::operate(network.clone(), addrs.clone(), rng.clone(), faults_ended.clone())
                 }),
             }
         }
+    }
+
+    /// Both select hosts read all spans. The first also runs slow queries, and the second erasures.
+    fn start_select_host(&mut self, seed: u64, host: &str, addrs: Vec<String>, rng: SimRng) {
+        let client = ErasureClient {
+            seed,
+            requests: self.interrupted.clone(),
+            history: self.history.clone(),
+            network: self.network.clone(),
+            addrs,
+        };
+        let name = host.to_owned();
+        let writes_ended = self.writes_ended.clone();
+        self.sim.host(host, move || {
+            let client = client.clone();
+            let name = name.clone();
+            let rng = rng.clone();
+            let writes_ended = writes_ended.clone();
+            async move {
+                let view = SimClusterView::start(client.network.clone(), client.addrs.clone());
+                view.wait_for_state().await;
+                let history = client.history.clone();
+                let reads = clients::read_all_spans(name.clone(), history.clone(), view.clone(), rng, writes_ended);
+                if name == "select-1" {
+                    join(reads, run_slow_queries(history, view, SimRng::new(seed, 800))).await;
+                } else {
+                    join(reads, client.run(view, SimRng::new(seed, 900))).await;
+                }
+                Ok(())
+            }
+        });
     }
 
     /// Advances the simulation by one tick and checks the invariants.
@@ -196,10 +223,9 @@ impl Simulation<'_> {
             self.stopped.insert(host);
         }
         self.restart_failed_nodes();
-        for node in self.running.lock().values() {
-            let view = node.consensus();
-            if view.is_leader {
-                self.history.record_leader(view.term, node.id());
+        for machine in self.machines.values() {
+            for (term, node) in machine.status.take_led_terms() {
+                self.history.record_leader(term, node);
             }
         }
         self.history.first_violation().map_or(Ok(()), Err)

@@ -45,9 +45,11 @@ impl Simulation<'_> {
         }
         self.load
             .end_after(self.history.stats().acknowledged / SPANS_PER_NEW_REQUEST);
-        self.run_until("new spans are written", RECOVERY_TIMEOUT, |simulation| {
-            simulation.load.is_written()
-        })?;
+        self.run_until(
+            "new spans are written, and some erased",
+            RECOVERY_TIMEOUT,
+            |simulation| simulation.load.is_written() && simulation.interrupted.oldest().is_none(),
+        )?;
 
         down.iter().for_each(|host| self.restart(host));
         self.run_until("the nodes have their slots again", RECOVERY_TIMEOUT, Self::is_at_rest)?;

@@ -12,6 +12,7 @@ use common_plan::query::{
 };
 use std::cmp::Reverse;
 use std::sync::Arc;
+use tokio::runtime::{Handle, RuntimeFlavor};
 
 /// Large enough to amortize the round trip that fetches them.
 pub(super) const TRACES_PER_BATCH: usize = 512;
@@ -98,6 +99,10 @@ fn compile_hidden_spans(hidden: Vec<HiddenSpans>) -> impl Fn(&Span) -> bool {
 pub(super) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, QueryError> {
+    // Servers have several threads. A simulation has one, and a second would make its runs unrepeatable.
+    if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
+        return Ok(work());
+    }
     let outcome = tokio::task::spawn_blocking(work).await;
     outcome.map_err(|error| QueryError::Storage(error.to_string()))
 }
