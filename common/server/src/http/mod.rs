@@ -27,6 +27,7 @@ mod request_target;
 pub mod serve;
 mod servers;
 mod stream;
+mod stream_failure;
 #[cfg(test)]
 mod tests;
 mod unread_body;
@@ -50,3 +51,4 @@ pub use peer::{DisplayPeer, PeerAddr};
 pub use rejections::{count_lost_request, lost_request_counter};
 pub use serve::{HttpListener, serve};
 pub use servers::ServerGroup;
+pub use stream_failure::append_stream_errors;

@@ -2,6 +2,7 @@
 
 use super::flow_control::{Http2WindowBudget, http1_buffer_bytes};
 use super::stream::{ClientStream, MaybeTlsStream};
+use super::stream_failure::abort_if_failed;
 use super::unread_body::UnreadBody;
 use super::{ConnectionLimits, HttpApp, PeerAddr, RequestBodyLimits, ServerLifecycle, ServerPhase};
 use axum::http::header::CONNECTION;
@@ -195,6 +196,7 @@ impl HttpServer {
         let is_http2 = stream.is_http2();
         let is_verified = stream.is_verified();
         let requests = stream.request_tracker();
+        let output = stream.output();
         let window = is_http2.then(|| self.windows.allocate());
         if let Some(window) = &window {
             let mut http2 = self.builder.http2();
@@ -212,6 +214,8 @@ impl HttpServer {
             if is_verified {
                 request.extensions_mut().insert(VerifiedClient);
             }
+            let version = request.version();
+            let output = output.clone();
             let response = app.clone().handle(request);
             async move {
                 let mut response = response.await;
@@ -223,7 +227,7 @@ impl HttpServer {
                             .insert(CONNECTION, HeaderValue::from_static("close"));
                     }
                 }
-                response
+                response.map(|response| abort_if_failed(response, version, output))
             }
         });
         let connection = self.builder.serve_connection(TokioIo::new(stream), service);

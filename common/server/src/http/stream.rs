@@ -4,9 +4,12 @@ use super::request_target::{ParsedRequestTracker, RequestTargetEncoder};
 use bytes::{BufMut as _, BytesMut};
 use std::io::{self, IoSlice};
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::sync::Notify;
 use tokio_rustls::server::TlsStream;
 
 /// The first bytes of every HTTP/2 connection.
@@ -22,6 +25,26 @@ pub(super) struct ClientStream {
     /// Set for HTTP/1 connections only.
     encoder: Option<RequestTargetEncoder>,
     requests: ParsedRequestTracker,
+    output: Arc<ConnectionOutput>,
+}
+
+/// Lets a response observe and end the connection, which the HTTP server owns.
+#[derive(Default)]
+pub(super) struct ConnectionOutput {
+    flushed: Notify,
+    resets_on_drop: AtomicBool,
+}
+
+impl ConnectionOutput {
+    /// Waits until the socket has all output. An HTTP/1 server flushes whenever it waits for a body.
+    pub(super) async fn next_flush(&self) {
+        self.flushed.notified().await;
+    }
+
+    /// Sets whether the client gets a TCP reset if the connection is dropped without a regular shutdown.
+    pub(super) fn set_reset_on_drop(&self, resets: bool) {
+        self.resets_on_drop.store(resets, Ordering::Relaxed);
+    }
 }
 
 pub(super) enum MaybeTlsStream {
@@ -70,7 +93,12 @@ impl ClientStream {
             unread,
             encoder,
             requests,
+            output: Arc::default(),
         })
+    }
+
+    pub(super) fn output(&self) -> Arc<ConnectionOutput> {
+        self.output.clone()
     }
 
     /// Returns the tracker to which the server must report every request that it parses.
@@ -89,6 +117,20 @@ impl ClientStream {
             MaybeTlsStream::Plain(_) => false,
             MaybeTlsStream::Tls(stream) => stream.get_ref().1.peer_certificates().is_some(),
         }
+    }
+}
+
+impl Drop for ClientStream {
+    fn drop(&mut self) {
+        if !self.output.resets_on_drop.load(Ordering::Relaxed) {
+            return;
+        }
+        let socket = match &self.socket {
+            MaybeTlsStream::Plain(stream) => stream,
+            MaybeTlsStream::Tls(stream) => stream.get_ref().0,
+        };
+        // This fails only if the connection is already closed.
+        let _ = socket.set_zero_linger();
     }
 }
 
@@ -164,10 +206,14 @@ impl AsyncWrite for ClientStream {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        with!(&mut self.get_mut().socket, stream => stream.poll_flush(cx))
+        let Self { socket, output, .. } = self.get_mut();
+        ready!(with!(socket, stream => stream.poll_flush(cx)))?;
+        output.flushed.notify_waiters();
+        Poll::Ready(Ok(()))
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.output.set_reset_on_drop(false);
         with!(&mut self.get_mut().socket, stream => stream.poll_shutdown(cx))
     }
 }

@@ -182,6 +182,26 @@ async fn request(addr: SocketAddr, path: &str) -> TcpStream {
 }
 
 #[tokio::test]
+async fn a_stream_that_a_shutdown_cuts_does_not_end_regularly_over_http_1_0() {
+    use futures::{StreamExt as _, stream};
+    let endless = get(async || {
+        let first = stream::iter([Ok::<_, std::io::Error>("first\n")]);
+        Body::from_stream(first.chain(stream::pending()))
+    });
+    let routes = Router::new().route("/endless", endless);
+    let routes = routes.layer(axum::middleware::map_response(append_stream_errors));
+    let lifecycle = ServerLifecycle::new();
+    let (addr, server) = start(app(&lifecycle, "", routes), &lifecycle, Duration::ZERO).await;
+    let mut client = TcpStream::connect(addr).await.unwrap();
+    client.write_all(b"GET /endless HTTP/1.0\r\n\r\n").await.unwrap();
+    client.read_u8().await.unwrap();
+    lifecycle.enter(ServerPhase::Draining);
+    server.await.unwrap();
+    let error = client.read_to_end(&mut Vec::new()).await.unwrap_err();
+    assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
+}
+
+#[tokio::test]
 async fn requests_in_flight_finish_during_drain() {
     let started = Arc::new(Notify::new());
     let finish = Arc::new(Notify::new());
