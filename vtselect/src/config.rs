@@ -82,9 +82,9 @@ pub struct SelectConfig {
     #[arg(long = "search.maxMemory", default_value = "0")]
     pub search_max_memory: ByteSize,
 
-    /// Which queries may return partial results while storage nodes or the bucket cannot be read: none, only those for traces, or
-    /// all (false and true mean none and all). Others fail with status 502. A request can override this with
-    /// allow_partial_response=1 or 0
+    /// Which queries may return partial results while storage nodes or the bucket cannot be read: none, only those for traces and
+    /// lists of names, or all, including counts and graphs (false and true mean none and all). Others fail with status 502.
+    /// A request can override this with allow_partial_response=1 or 0
     #[arg(long = "search.allowPartialResponse", default_value = "traces")]
     pub search_allow_partial_response: AllowPartial,
 

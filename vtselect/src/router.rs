@@ -4,7 +4,7 @@ use crate::archive::{self, Archive, Archiver};
 use crate::compression::restrict_encodings;
 use crate::erase::{self, EraseApi, ErasureClient};
 use crate::export;
-use crate::federation::FederationService;
+use crate::federation::{FederationService, warn_of_omitted_members};
 use crate::jaeger::{self, JaegerApi};
 use crate::logsql::api::{self as logsql, LogsqlApi};
 use crate::mcp;
@@ -18,14 +18,14 @@ use crate::well_known;
 use crate::zipkin::{self, ZipkinApi};
 use crate::{SelectConfig, victoriatraces};
 use axum::Router;
-use axum::middleware::{from_fn, from_fn_with_state, map_request};
+use axum::middleware::{from_fn, from_fn_with_state, map_request, map_response};
 use common_base::config::ListenAddr;
 use common_base::tls::ServerTls;
 use common_cluster::ClusterView;
 use common_plan::contract::SpanSource;
 use common_plan::schedule::QueryThreadPool;
 use common_server::access::{AccessRequirement, MCP_RESOURCE_PATHS, Permission, RoutePermissions};
-use common_server::http::{GrpcServices, HttpConfig, bind, count_requests};
+use common_server::http::{GrpcServices, HttpConfig, append_stream_errors, bind, count_requests};
 use common_server::process::ServerProcess;
 use common_server::running_queries::queries_router;
 use common_server::tenancy::TenantLimiter;
@@ -264,21 +264,24 @@ fn routes(
     }
     router = router.nest(prometheus::BASE_PATH, prometheus.router());
     router = router.nest(tempo::BASE_PATH, TempoApi::new(config, runner.clone()).router());
-    router = router.merge(UsageApi::new(config, runner.clone()).router());
     router = router.nest(zipkin::BASE, ZipkinApi::new(config, runner.clone()).router());
     router = router.merge(archive::router(archiver));
     router = router.merge(export::router(runner.clone()));
-    router = router.merge(notifier::preview_router(&config.notifier, runner.clone()));
     router = router.nest(logsql::BASE, LogsqlApi::new(runner.clone()).router());
-    router = router.merge(logsql::tenant_ids::router(runner.clone()));
+    let local_routes = UsageApi::new(config, runner.clone())
+        .router()
+        .merge(notifier::preview_router(&config.notifier, runner.clone()))
+        .merge(logsql::tenant_ids::router(runner.clone()))
+        .route_layer(from_fn_with_state(runner.clone(), warn_of_omitted_members));
+    router = router.merge(local_routes);
     if !config.mcp_disable {
         router = router.merge(mcp::router(runner.clone()));
     }
     with_query_layers(router, &runner).merge(admin_routes)
 }
 
-/// Adds the middleware that counts requests, tracks body memory, sets the headers for caveats and cost, and
-/// compresses responses if the client accepts that.
+/// Adds the middleware that counts requests, tracks body memory, sets the headers for caveats and cost, reports
+/// the failures of streams, and compresses responses if the client accepts that.
 fn with_query_layers(router: Router, runner: &QueryRunner) -> Router {
     router
         .layer(from_fn(add_caveat_headers))
@@ -287,16 +290,21 @@ fn with_query_layers(router: Router, runner: &QueryRunner) -> Router {
         .layer(from_fn_with_state(runner.body_memory().clone(), track_body_memory))
         .layer(from_fn(victoriatraces::handle_options))
         .layer(from_fn(count_requests))
+        .layer(map_response(append_stream_errors))
         .layer(CompressionLayer::new().quality(CompressionLevel::Fastest))
         .layer(map_request(restrict_encodings))
 }
 
+#[cfg(test)]
+mod failed_stream_tests;
 #[cfg(test)]
 mod findings_rounds_tests;
 #[cfg(test)]
 mod large_response_tests;
 #[cfg(test)]
 mod limit_caveat_tests;
+#[cfg(test)]
+mod missing_data_tests;
 
 #[cfg(test)]
 mod tests {
@@ -616,7 +624,7 @@ mod tests {
         for (flag, path, parameter, status) in [
             (Traces, TRACES, "", 200),
             (Traces, "/jaeger/api/services?x=1", "", 200),
-            (Traces, "/jaeger/api/dependencies?x=1", "", 200),
+            (Traces, "/jaeger/api/dependencies?x=1", "", 502),
             (Traces, ROWS, "", 502),
             (Traces, STATS, "", 502),
             (None, TRACES, "", 502),

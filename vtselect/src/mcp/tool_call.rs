@@ -97,6 +97,7 @@ fn format_caveat(caveat: &Caveat) -> String {
         CaveatReason::Partial => format!("PARTIAL RESULT: {message}."),
         CaveatReason::Downsampled => ESTIMATED_WARNING.to_owned(),
         CaveatReason::Sampled => SAMPLED_WARNING.to_owned(),
+        CaveatReason::TraceSample => format!("ESTIMATED: {message}."),
         CaveatReason::SamplingWeights => format!("SAMPLING: {message}."),
         _ => format!("WARNING: {message}."),
     }

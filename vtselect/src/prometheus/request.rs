@@ -56,13 +56,8 @@ impl<S: Send + Sync> FromRequest<S> for PromApiRequest {
 }
 
 impl PromApiRequest {
-    pub(super) fn query_request(&self) -> Result<QueryRequest, PromApiError> {
-        Ok(QueryRequest::new(
-            &self.caller,
-            &self.description,
-            ResultKind::Numbers,
-            &self.params,
-        )?)
+    pub(super) fn query_request(&self, kind: ResultKind) -> Result<QueryRequest, PromApiError> {
+        Ok(QueryRequest::new(&self.caller, &self.description, kind, &self.params)?)
     }
 
     /// Returns a required parameter.

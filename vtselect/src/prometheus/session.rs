@@ -26,7 +26,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 use vtselect_runner::http::ResponseRenderer;
-use vtselect_runner::query::{GigabytePrice, QueryRequest, QuerySession};
+use vtselect_runner::query::{GigabytePrice, QueryRequest, QuerySession, ResultKind};
 
 /// A query session for PromQL. Dropping it cancels its plans.
 pub(super) struct PromqlSession {
@@ -66,12 +66,16 @@ impl FetchedGroups {
 
 impl PromqlSession {
     /// Waits for a concurrency slot, and begins the session of an API request.
-    pub(super) async fn begin(api: &PrometheusApi, request: &PromApiRequest) -> Result<Self, PromApiError> {
+    pub(super) async fn begin(
+        api: &PrometheusApi,
+        request: &PromApiRequest,
+        kind: ResultKind,
+    ) -> Result<Self, PromApiError> {
         let mut session = Self::new(
             api,
             request.tenant,
             request.duration("timeout")?,
-            request.query_request()?,
+            request.query_request(kind)?,
         )
         .await?;
         session.max_span_names = api.max_span_names;
@@ -472,7 +476,6 @@ mod tests {
     use common_plan::query::graph::ServiceGraphQuery;
     use common_server::running_queries::QueryCaller;
     use common_server::tenancy::MemberSelection;
-    use vtselect_runner::query::ResultKind;
 
     #[tokio::test]
     async fn only_requests_with_the_same_strictness_and_scope_share_a_plan() {

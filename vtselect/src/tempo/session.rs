@@ -72,6 +72,11 @@ impl TempoSession {
         self.session.check_counts(plan).await;
     }
 
+    /// See [`QuerySession::check_numbers`].
+    pub(super) fn check_numbers(&self) -> Result<(), QueryError> {
+        self.session.check_numbers()
+    }
+
     /// See [`QuerySession::explain_result`].
     pub(super) async fn explain_result(&self, plan: &QueryPlan, contents: ResultContents) {
         self.session.explain_result(plan, contents).await;

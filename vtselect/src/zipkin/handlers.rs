@@ -16,6 +16,7 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use vtselect_runner::http::{JSON_CONTENT_TYPE, ResponseWriter, mark_partial};
+use vtselect_runner::query::ResultKind;
 use vtselect_runner::span_size::spans_bytes;
 
 /// `GET /api/v2/services`: returns all service names, sorted.
@@ -110,7 +111,10 @@ pub(super) async fn dependencies(
         filter: SpanFilter::All,
         shape: QueryShape::ServiceGraph(graph),
     };
-    let output = api.runner.run_extrapolated(plan, call.query_request()?).await?;
+    let output = api
+        .runner
+        .run_extrapolated(plan, call.query_request(ResultKind::Numbers)?)
+        .await?;
     let links = match &output.result {
         QueryResult::Groups { groups, .. } => dependency_links(groups),
         _ => Vec::new(),
@@ -178,13 +182,13 @@ async fn respond_with_traces(
             return Err(ZipkinApiError::not_found(format!("trace {id} not found")));
         }
     }
-    let partial_cause = session.caveats().partial_cause();
+    let missing_data_cause = session.caveats().missing_data_cause();
     span::add_truncation_warnings(&mut found, session.caveats());
     session.caveats().mark_partial_if_truncated();
     let write = move |out: &mut ResponseWriter| {
         out.hold(spans_bytes(found.iter().flat_map(|found| &found.trace.spans)))?;
         let write_trace = |out: &mut ResponseWriter, found: &RankedTrace| {
-            span::write_trace(out, &found.trace.spans, partial_cause.as_deref())
+            span::write_trace(out, &found.trace.spans, missing_data_cause.as_deref())
         };
         match found.first() {
             Some(only) if single_id.is_some() => write_trace(out, only),

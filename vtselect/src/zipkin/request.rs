@@ -25,7 +25,7 @@ pub(super) struct ZipkinApiCall {
 impl ZipkinApiCall {
     /// Runs `plan` and returns its result, which may be partial if that is allowed.
     pub(super) async fn run_query(&self, api: &ZipkinApi, plan: QueryPlan) -> Result<QueryRunOutput, ZipkinApiError> {
-        Ok(api.runner.run(plan, self.query_request()?).await?)
+        Ok(api.runner.run(plan, self.query_request(ResultKind::Traces)?).await?)
     }
 
     /// Like [`Self::run_query`], for an aggregation that may stop once it has `groups` groups.
@@ -35,7 +35,7 @@ impl ZipkinApiCall {
         plan: QueryPlan,
         groups: usize,
     ) -> Result<QueryRunOutput, ZipkinApiError> {
-        let request = self.query_request()?;
+        let request = self.query_request(ResultKind::Traces)?;
         let hints = PlanHints {
             enough_groups: groups,
             ..PlanHints::default()
@@ -45,17 +45,15 @@ impl ZipkinApiCall {
 
     /// Waits for admission and starts a session. The session keeps its permit while the response is encoded.
     pub(super) async fn begin_session(&self, api: &ZipkinApi) -> Result<QuerySession, ZipkinApiError> {
-        let session = api.runner.begin(self.tenant, None, self.query_request()?).await?;
+        let session = api
+            .runner
+            .begin(self.tenant, None, self.query_request(ResultKind::Traces)?)
+            .await?;
         Ok(session.truncating())
     }
 
-    pub(super) fn query_request(&self) -> Result<QueryRequest, ZipkinApiError> {
-        Ok(QueryRequest::new(
-            &self.caller,
-            &self.description,
-            ResultKind::Traces,
-            &self.params,
-        )?)
+    pub(super) fn query_request(&self, kind: ResultKind) -> Result<QueryRequest, ZipkinApiError> {
+        Ok(QueryRequest::new(&self.caller, &self.description, kind, &self.params)?)
     }
 }
 

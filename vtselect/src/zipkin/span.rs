@@ -62,11 +62,11 @@ struct ZipkinResponseAnnotation {
 pub(super) fn write_trace(
     out: &mut ResponseWriter,
     spans: &[Span],
-    mut partial_cause: Option<&str>,
+    mut missing_data_cause: Option<&str>,
 ) -> Result<(), QueryError> {
     out.array(spans.iter().filter(|span| !span.span_id.is_zero()), |out, span| {
         let mut span = convert_span(span);
-        if let Some(cause) = partial_cause.take() {
+        if let Some(cause) = missing_data_cause.take() {
             span.tags.insert(WARNING_TAG, format!("{cause}: spans may be missing"));
         }
         out.json(&span)

@@ -18,6 +18,7 @@ const TITLES = new Map([
   ['omitted_data', 'Some data is left out.'],
   ['double_counting', 'Some spans may count twice.'],
   ['incomplete_trace', 'Some traces are incomplete.'],
+  ['trace_sample', 'Some numbers are estimated from a sample of the traces.'],
   ['no_effect', 'Check the query.'],
   ['interpretation', 'The query may not mean what you expect.'],
 ]);
@@ -35,7 +36,11 @@ export function readCaveats(headers) {
   const caveats = [];
   if (warning && (reason || !hasLongSpans)) caveats.push({ title: TITLES.get(reason ?? '') ?? 'Warning.', detail: warning });
   if (hasLongSpans) caveats.push({ title: LONG_SPANS, detail: '' });
-  if (headers.get('X-Estimated-Response') === 'true') caveats.push({ title: ESTIMATED, detail: '' });
+  // A sample of the stored traces has its own warning.
+  const isEstimated = reasons.includes('trace_sample')
+    ? reasons.includes('sampled') || reasons.includes('downsampled')
+    : headers.get('X-Estimated-Response') === 'true';
+  if (isEstimated) caveats.push({ title: ESTIMATED, detail: '' });
   if (samplingWarning) caveats.push({ title: 'Counts may differ from the real traffic.', detail: samplingWarning });
   return caveats;
 }

@@ -4,7 +4,7 @@ use super::{Caveat, CaveatReason, Estimate, QueryError};
 use common_model::ids::TraceId;
 use common_model::span::sampling::SamplingSigns;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
@@ -29,10 +29,15 @@ struct CaveatState {
     /// The number of stored spans of each truncated trace.
     truncated_traces: Mutex<BTreeMap<TraceId, u64>>,
     added: Mutex<Vec<Caveat>>,
+    out_of_scope: Mutex<BTreeSet<String>>,
 }
 
 fn truncation_cause(trace: TraceId, spans: u64) -> String {
     format!("trace {trace} is too large to process in full ({spans} spans)")
+}
+
+fn incomplete_warning(cause: &str) -> String {
+    format!("{cause}: the result may be incomplete")
 }
 
 /// Threads call this for every span, so it only writes the first time.
@@ -50,6 +55,10 @@ impl QueryCaveats {
             format!("{cause}: results for this trace may be incomplete")
         });
         let mut caveats = self.added();
+        caveats.extend(self.out_of_scope().into_iter().map(|message| Caveat {
+            reason: CaveatReason::OmittedData,
+            message,
+        }));
         for (reason, message) in [
             (CaveatReason::Partial, self.partial_warning()),
             (CaveatReason::TruncatedTrace, truncation),
@@ -85,6 +94,19 @@ impl QueryCaveats {
         self.0.added.lock().clone()
     }
 
+    /// Adds a [`CaveatReason::OmittedData`] for data that the result is not meant to cover. Unlike other omissions, it
+    /// is no [missing data](Self::missing_data_cause), so it never fails a count.
+    pub fn add_out_of_scope(&self, message: &str) {
+        let mut messages = self.0.out_of_scope.lock();
+        if messages.len() < MAX_MESSAGES_PER_REASON {
+            messages.insert(message.to_owned());
+        }
+    }
+
+    fn out_of_scope(&self) -> BTreeSet<String> {
+        self.0.out_of_scope.lock().clone()
+    }
+
     /// Adds the caveats of a result that was merged into this one.
     pub fn include(&self, other: &Self) {
         if other.is_partial() {
@@ -98,6 +120,9 @@ impl QueryCaveats {
         }
         for caveat in other.added() {
             self.add(caveat.reason, &caveat.message);
+        }
+        for message in other.out_of_scope() {
+            self.add_out_of_scope(&message);
         }
         set_bits(&self.0.estimates, other.0.estimates.load(Ordering::Acquire));
         self.add_sampling_signs(other.sampling_signs());
@@ -190,8 +215,23 @@ impl QueryCaveats {
 
     /// The warning for a partial result; `None` if it is complete.
     pub fn partial_warning(&self) -> Option<String> {
-        self.partial_cause()
-            .map(|cause| format!("{cause}: the result may be incomplete"))
+        self.partial_cause().map(|cause| incomplete_warning(&cause))
+    }
+
+    /// Why the result may lack data: it is partial, or omits stored spans that a retry would not return either.
+    pub fn missing_data_cause(&self) -> Option<String> {
+        let omissions = self.added().into_iter();
+        let omissions = omissions.filter(|caveat| caveat.reason == CaveatReason::OmittedData);
+        let causes = self
+            .partial_cause()
+            .into_iter()
+            .chain(omissions.map(|caveat| caveat.message));
+        causes.reduce(|joined, cause| format!("{joined}; {cause}"))
+    }
+
+    /// The warning for [`Self::missing_data_cause`].
+    pub fn missing_data_warning(&self) -> Option<String> {
+        self.missing_data_cause().map(|cause| incomplete_warning(&cause))
     }
 
     /// Records that the request explicitly allowed a partial result, so its client is known to check for one.
@@ -238,6 +278,20 @@ mod tests {
             caveats.mark_partial_with_cause(cause);
         }
         assert_eq!(caveats.partial_cause().unwrap(), "the bucket is down; b; c");
+    }
+
+    #[test]
+    fn data_is_missing_if_it_is_unreadable_or_omitted_but_not_if_it_is_out_of_scope() {
+        let part = QueryCaveats::default();
+        part.add_out_of_scope("other deployments");
+        part.add(CaveatReason::TraceSample, "an estimate");
+        let caveats = QueryCaveats::default();
+        caveats.include(&part);
+        assert_eq!(caveats.messages(), ["other deployments", "an estimate"]);
+        assert_eq!(caveats.missing_data_cause(), None);
+        caveats.add(CaveatReason::OmittedData, "b");
+        caveats.mark_partial_with_cause("a");
+        assert_eq!(caveats.missing_data_cause().unwrap(), "a; b");
     }
 
     #[test]

@@ -25,6 +25,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use vtselect::{QueryApis, SelectConfig, query_apis};
+use vtselect_runner::query::AllowPartial;
 
 /// Routes that have no file in `readers`, grouped by their consumer.
 const ROUTES_COVERED_ELSEWHERE: &[(&str, &[&str])] = &[
@@ -108,6 +109,8 @@ fn apis(source: Arc<dyn SpanSource>) -> QueryApis {
     let pool = Arc::new(QueryThreadPool::new("clients", 2).unwrap());
     let config = SelectConfig {
         search_max_query_duration: common_base::config::Period::from_secs(600),
+        // Otherwise partial counts would fail, and their format would not be checked.
+        search_allow_partial_response: AllowPartial::All,
         ..SelectConfig::default()
     };
     query_apis(&config, source, pool, None)

@@ -81,6 +81,10 @@ fn to_headers(caveats: &QueryCaveats) -> HeaderMap {
         match caveat.reason {
             CaveatReason::Partial => _ = headers.insert(PARTIAL_HEADER, TRUE),
             CaveatReason::Downsampled | CaveatReason::Sampled => _ = headers.insert(ESTIMATED_HEADER, TRUE),
+            CaveatReason::TraceSample => {
+                headers.insert(ESTIMATED_HEADER, TRUE);
+                query_warnings.push(caveat.message);
+            }
             CaveatReason::SamplingWeights => sampling_warnings.push(caveat.message),
             _ => query_warnings.push(caveat.message),
         }

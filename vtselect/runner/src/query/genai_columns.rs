@@ -2,7 +2,7 @@
 
 use super::QuerySession;
 use common_model::time::TimeRange;
-use common_plan::contract::{CaveatReason, PlanHints, QueryContext, QueryError};
+use common_plan::contract::{PlanHints, QueryContext, QueryError};
 use common_plan::query::{AggregateGroups, AttrLevel, CatalogQuery, QueryPlan, QueryResult, SpanFilter};
 use std::sync::Arc;
 use vtselect_genai::duplicates::{DuplicateFilter, range_of_calls, trace_range_plan, with_margin};
@@ -30,7 +30,7 @@ impl QuerySession {
             {
                 duplicates.apply(&mut check);
                 if let Some(warning) = unknown_usage_warning(&self.fetch_groups(check, &keys).await?) {
-                    self.caveats().add(CaveatReason::OmittedData, &warning);
+                    self.caveats().add_out_of_scope(&warning);
                 }
             }
             duplicates.apply(plan);

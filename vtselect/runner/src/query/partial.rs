@@ -10,9 +10,9 @@ const ALLOW_PARTIAL_PARAM: &str = "allow_partial_response";
 /// The kind of result that a query returns, which determines whether it may be partial by default.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ResultKind {
-    /// Traces for a user to inspect, where some are better than none.
+    /// Traces for a user to inspect, and the names to search them by, where some are better than none.
     Traces,
-    /// Rows and aggregates, which users expect to be complete.
+    /// Rows, counts, rates and graphs, which users expect to be complete.
     Numbers,
 }
 

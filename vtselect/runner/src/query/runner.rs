@@ -238,11 +238,14 @@ impl QueryRunner {
         self.run_with_hints(plan, request, PlanHints::default()).await
     }
 
-    /// Like [`Self::run_truncating`], and [counts spans by their sampling rate](QuerySession::extrapolate).
+    /// Like [`Self::run_truncating`], for [numbers](QuerySession::check_numbers) that
+    /// [count spans by their sampling rate](QuerySession::extrapolate).
     pub async fn run_extrapolated(&self, plan: QueryPlan, request: QueryRequest) -> Result<QueryRunOutput, QueryError> {
-        let mut session = self.begin(plan.tenant, None, request).await?;
+        let mut session = self.begin(plan.tenant, None, request).await?.truncating();
         session.extrapolate();
-        Self::run_single_plan(&session.truncating(), plan, PlanHints::default()).await
+        let output = Self::run_single_plan(&session, plan, PlanHints::default()).await?;
+        session.check_numbers()?;
+        Ok(output)
     }
 
     /// Like [`Self::run_with_hints`], and [may truncate huge traces](QuerySession::truncating).
@@ -362,6 +365,7 @@ impl QueryRunner {
         track_caveats(context.caveats());
         track_cost(context.cost());
         let max_spans_per_trace = Some(self.max_spans_per_trace).filter(|_| request.allow_partial != Some(false));
+        let allows_partial_numbers = self.allow_partial.allows(ResultKind::Numbers, request.allow_partial);
         let union = self.union_for(tenant, &request);
         let source: Arc<dyn SpanSource> = match &union {
             Some(union) => union.clone(),
@@ -381,6 +385,7 @@ impl QueryRunner {
                     .register(tenant, caller, Box::new(move || text.clone()), &context),
             ),
             context,
+            allows_partial_numbers,
             ignores_sampling: self.ignores_sampling,
             sampling_rules: self.sampling_rules.clone(),
             max_spans_per_trace,

@@ -12,8 +12,8 @@ use common_model::ids::{TenantId, TraceId};
 use common_model::span::sampling::SamplingRules;
 use common_model::time::TimeRange;
 use common_plan::contract::{
-    CancelOnDrop, CaveatReason, PlanHints, PlanOptions, QueryCaveats, QueryContext, QueryError, QueryResultStream,
-    SpanSource, TraceSizeLimit, collect,
+    CancelOnDrop, PlanHints, PlanOptions, QueryCaveats, QueryContext, QueryError, QueryResultStream, SpanSource,
+    TraceSizeLimit, collect,
 };
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, ScanStats};
 use common_plan::schedule::QueryThreadPool;
@@ -44,6 +44,8 @@ pub struct QuerySession {
     pub(super) tenant: TenantId,
     pub(super) hides_scan_stats: bool,
     pub(super) context: QueryContext,
+    /// See [`Self::allows_partial_numbers`].
+    pub(super) allows_partial_numbers: bool,
     pub(super) ignores_sampling: bool,
     pub(super) sampling_rules: SamplingRules,
     /// `None` if the request has refused partial results.
@@ -194,6 +196,27 @@ impl QuerySession {
         }
     }
 
+    /// Makes all later plans [checks](PlanHints::is_check) of a result for `range`, which may still be computed.
+    pub fn run_checks_for(&mut self, range: TimeRange) {
+        self.record_range(range);
+        self.context = self.context.with_hints(PlanHints {
+            is_check: true,
+            ..PlanHints::default()
+        });
+    }
+
+    /// See [`UnionSource::record_range`].
+    pub(super) fn record_range(&self, range: TimeRange) {
+        if let Some(union) = &self.union {
+            union.record_range(range);
+        }
+    }
+
+    fn plan_context(&self, hints: PlanHints) -> QueryContext {
+        let is_check = self.context.options().hints.is_check;
+        self.context.child().with_hints(PlanHints { is_check, ..hints })
+    }
+
     /// Returns the scope, which must be in the key of any result that requests share.
     pub fn scope(&self) -> &QueryScope {
         &self.scope
@@ -220,7 +243,7 @@ impl QuerySession {
         }
         if self.has_remote_members() {
             let message = "usage covers only this deployment: query each member for its own";
-            self.caveats().add(CaveatReason::OmittedData, message);
+            self.caveats().add_out_of_scope(message);
         }
         &*self.local_source
     }
@@ -259,6 +282,24 @@ impl QuerySession {
         self.context.is_partial()
     }
 
+    /// True if the request or the operator has explicitly allowed counts that lack data.
+    pub fn allows_partial_numbers(&self) -> bool {
+        self.allows_partial_numbers
+    }
+
+    /// Call this before returning counts, rates or graphs to a client that may show no caveats, such as a rule evaluator.
+    ///
+    /// # Errors
+    /// [`QueryError::Unavailable`] if they lack data without permission.
+    pub fn check_numbers(&self) -> Result<(), QueryError> {
+        match self.caveats().missing_data_cause() {
+            Some(cause) if !self.allows_partial_numbers => Err(QueryError::Unavailable(format!(
+                "{cause}. Set allow_partial_response=1 to accept an incomplete result."
+            ))),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the caveats of the results so far.
     pub fn caveats(&self) -> &QueryCaveats {
         self.context.caveats()
@@ -271,7 +312,7 @@ impl QuerySession {
 
     /// Like [`Self::stream`], with hints that apply only to this plan.
     pub async fn stream_with_hints(&self, plan: QueryPlan, hints: PlanHints) -> Result<QueryResultStream, QueryError> {
-        self.stream_in(self.context.child().with_hints(hints), plan).await
+        self.stream_in(self.plan_context(hints), plan).await
     }
 
     /// Like [`Self::stream`], and counts spans by their sampling rate, even with `--search.ignoreSampling`.
@@ -333,7 +374,7 @@ impl QuerySession {
     /// Runs a plan as it is.
     pub(super) async fn collect(&self, plan: QueryPlan, hints: PlanHints) -> Result<QueryResult, QueryError> {
         tokio::select! {
-            result = collect(self.source_for(&plan), plan, self.context.child().with_hints(hints)) => result,
+            result = collect(self.source_for(&plan), plan, self.plan_context(hints)) => result,
             error = self.context.ended() => Err(error),
         }
     }

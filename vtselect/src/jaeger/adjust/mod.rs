@@ -41,22 +41,17 @@ pub(crate) fn apply_all(spans: &mut [Span], max_skew: Duration) {
     links::remove_without_trace(spans);
 }
 
-/// Adds a warning about missing spans to the top span of each trace, for response formats that have no other place for
-/// it.
-pub(crate) fn add_incomplete_warning(traces: &mut [Trace], warning: &str) {
+/// Adds warnings to the top span of each trace that may lack spans. The Jaeger UI and Grafana show only the warnings of
+/// spans.
+pub(crate) fn add_caveat_warnings(traces: &mut [Trace], caveats: &QueryCaveats) {
+    let missing_data = caveats.missing_data_warning();
     for trace in traces {
-        let top = trace.spans.iter_mut();
-        if let Some(span) = top.min_by_key(|span| (span.parent_span_id.is_some(), span.start)) {
-            add_warning(span, warning.to_owned());
-        }
-    }
-}
-
-/// Adds a warning to the top span of each trace that was truncated. The Jaeger UI shows only the warnings of spans.
-pub(crate) fn add_truncation_warnings(traces: &mut [Trace], caveats: &QueryCaveats) {
-    for trace in traces {
-        if let Some(warning) = caveats.truncation_warning(trace.trace_id) {
-            add_incomplete_warning(std::slice::from_mut(trace), &warning);
+        let truncation = caveats.truncation_warning(trace.trace_id);
+        for warning in missing_data.clone().into_iter().chain(truncation) {
+            let spans = trace.spans.iter_mut();
+            if let Some(span) = spans.min_by_key(|span| (span.parent_span_id.is_some(), span.start)) {
+                add_warning(span, warning);
+            }
         }
     }
 }

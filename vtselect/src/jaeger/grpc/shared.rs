@@ -156,10 +156,7 @@ pub(super) async fn fetch_traces(
         output.caveats.check_not_found().map_err(JaegerApiError::from)?;
     }
     let mut traces: Vec<Trace> = found.into_iter().map(|found| found.trace).collect();
-    if let Some(warning) = output.caveats.partial_warning() {
-        adjust::add_incomplete_warning(&mut traces, &warning);
-    }
-    adjust::add_truncation_warnings(&mut traces, &output.caveats);
+    adjust::add_caveat_warnings(&mut traces, &output.caveats);
     Ok(GrpcTraces {
         traces,
         max_clock_skew: (!raw).then_some(api.max_clock_skew),

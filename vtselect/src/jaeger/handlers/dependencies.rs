@@ -14,6 +14,7 @@ use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape, Sp
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtselect_runner::http::{json, mark_partial};
+use vtselect_runner::query::ResultKind;
 
 /// One day.
 const DEFAULT_LOOKBACK_MILLIS: u64 = 86_400_000;
@@ -32,8 +33,8 @@ pub(crate) async fn dependencies(
     let selected = edges
         .iter()
         .filter(|((parent, child), _)| service.is_none_or(|service| parent == service || child == service));
-    // Grafana treats any entry in `errors` as a failure and shows no graph, so a partial result is flagged only in the
-    // header.
+    // Grafana treats any entry in `errors` as a failure and shows no graph, so a partial result, which was explicitly
+    // allowed, is flagged only in the header.
     let response = call.respond_with_envelope(&api, 0, false, |out| {
         out.array(selected, |out, ((parent, child), calls)| {
             let out = out.buffer();
@@ -70,7 +71,10 @@ pub(crate) async fn find_dependencies(
         filter: SpanFilter::All,
         shape: QueryShape::ServiceGraph(graph),
     };
-    let output = api.runner.run_extrapolated(plan, call.query_request()?).await?;
+    let output = api
+        .runner
+        .run_extrapolated(plan, call.query_request(ResultKind::Numbers)?)
+        .await?;
     let edges = match &output.result {
         QueryResult::Groups { groups, .. } => service_edges(groups),
         _ => DependencyCallCounts::new(),

@@ -48,11 +48,6 @@ impl TraceEncodingOptions {
         }
     }
 
-    /// True if the format can report a partial result only through span warnings.
-    pub(super) fn needs_warning_in_spans(&self) -> bool {
-        matches!(self.encoding, TraceJsonFormat::Otlp)
-    }
-
     /// Returns the options for the items of an OTLP/JSON `resourceSpans` array.
     pub(crate) fn otlp(api: &JaegerApi, raw: bool) -> Self {
         Self {

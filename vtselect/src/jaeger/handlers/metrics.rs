@@ -21,8 +21,8 @@ use common_plan::schedule::maybe_yield;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtselect_runner::http::{JSON_CONTENT_TYPE, ResponseBody, ResponseWriter, json, mark_partial};
-use vtselect_runner::query::QuerySession;
 use vtselect_runner::query::windows::{SlidingWindows, WindowQuantiles, WindowSums};
+use vtselect_runner::query::{QuerySession, ResultKind};
 
 /// The metric to compute from spans.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -91,7 +91,7 @@ async fn query_metric(
             functions: aggregate_functions(metric),
         }),
     };
-    let mut session = call.begin_session(api).await?;
+    let mut session = call.begin_session(api, ResultKind::Numbers).await?;
     session.extrapolate();
     let chart = MonitorChart {
         windows,
@@ -118,6 +118,7 @@ impl MonitorChart {
         let QueryResult::Groups { groups, .. } = session.execute(plan).await? else {
             return Err(QueryError::unexpected());
         };
+        session.check_numbers()?;
         let series = session
             .run_on_pool(move |context| self.compute_series(&groups, context))
             .await?;

@@ -44,23 +44,25 @@ impl JaegerApiCall {
 
     /// Runs `plan` and returns its result, which may be partial if that is allowed.
     pub(crate) async fn run_query(&self, api: &JaegerApi, plan: QueryPlan) -> Result<QueryRunOutput, JaegerApiError> {
-        let request = self.query_request()?;
+        let request = self.query_request(ResultKind::Traces)?;
         Ok(api.runner.run_truncating(plan, request, PlanHints::default()).await?)
     }
 
     /// Waits for admission and starts a session. The session keeps its permit while the response is encoded.
-    pub(crate) async fn begin_session(&self, api: &JaegerApi) -> Result<QuerySession, JaegerApiError> {
-        let session = api.runner.begin(self.tenant()?, None, self.query_request()?).await?;
+    pub(crate) async fn begin_session(
+        &self,
+        api: &JaegerApi,
+        kind: ResultKind,
+    ) -> Result<QuerySession, JaegerApiError> {
+        let session = api
+            .runner
+            .begin(self.tenant()?, None, self.query_request(kind)?)
+            .await?;
         Ok(session.truncating())
     }
 
-    pub(super) fn query_request(&self) -> Result<QueryRequest, JaegerApiError> {
-        Ok(QueryRequest::new(
-            &self.caller,
-            &self.description,
-            ResultKind::Traces,
-            &self.params,
-        )?)
+    pub(super) fn query_request(&self, kind: ResultKind) -> Result<QueryRequest, JaegerApiError> {
+        Ok(QueryRequest::new(&self.caller, &self.description, kind, &self.params)?)
     }
 
     /// True if the response should be pretty-printed.

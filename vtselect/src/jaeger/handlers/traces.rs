@@ -18,7 +18,7 @@ use common_plan::query::{QueryPlan, QueryResult};
 use std::collections::HashSet;
 use std::sync::Arc;
 use vtselect_runner::http::{JSON_CONTENT_TYPE, mark_partial};
-use vtselect_runner::query::QuerySession;
+use vtselect_runner::query::{QuerySession, ResultKind};
 
 /// `GET /api/traces`: runs a search, or returns the traces named by one or more `traceID` parameters.
 pub(crate) async fn search(State(api): State<Arc<JaegerApi>>, call: JaegerApiCall) -> Result<Response, JaegerApiError> {
@@ -88,7 +88,10 @@ pub(crate) async fn fetch_traces(
     plan: QueryPlan,
     options: TraceEncodingOptions,
 ) -> Result<FoundTraces, JaegerApiError> {
-    let session = api.runner.begin(call.tenant()?, None, call.query_request()?).await?;
+    let session = api
+        .runner
+        .begin(call.tenant()?, None, call.query_request(ResultKind::Traces)?)
+        .await?;
     // Clients request raw traces to copy them, and do not look for warnings.
     let session = if options.raw { session } else { session.truncating() };
     session.open_traces_of(&plan);
@@ -98,10 +101,7 @@ pub(crate) async fn fetch_traces(
     let traces = found.into_iter().map(|found| found.trace);
     let mut traces: Vec<Trace> = traces.filter(|trace| !trace.spans.is_empty()).collect();
     let caveats = session.caveats().clone();
-    if let Some(warning) = caveats.partial_warning().filter(|_| options.needs_warning_in_spans()) {
-        adjust::add_incomplete_warning(&mut traces, &warning);
-    }
-    adjust::add_truncation_warnings(&mut traces, &caveats);
+    adjust::add_caveat_warnings(&mut traces, &caveats);
     // The caller may then respond with "not found", which is no failure of the query.
     if traces.is_empty() {
         session.mark_completed();

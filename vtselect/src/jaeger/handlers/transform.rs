@@ -17,6 +17,7 @@ use common_trace_file::{RecordError, TraceFileLimits, TraceFileReader, TraceReco
 use std::collections::HashMap;
 use std::sync::Arc;
 use vtselect_runner::http::{JSON_CONTENT_TYPE, ResponseWriter, mark_partial, read_body};
+use vtselect_runner::query::ResultKind;
 use vtselect_runner::span_size::spans_bytes;
 
 /// Maximum body size, before and after decompression. Users upload trace files to this endpoint through the UI.
@@ -30,7 +31,7 @@ pub(crate) async fn transform(
     let body = read_body(request.into_body(), MAX_BODY_BYTES, "body").await?;
     // No stored data is read, but a session is still needed: many concurrent uploads could exceed the query memory
     // limit.
-    let session = call.begin_session(&api).await?;
+    let session = call.begin_session(&api, ResultKind::Traces).await?;
     let context = session.context().clone();
     let file = tokio::task::spawn_blocking(move || read_within_budget(&body, &context)).await;
     let file = file.map_err(|e| JaegerApiError::internal(e.to_string()))??;

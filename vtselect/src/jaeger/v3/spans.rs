@@ -17,7 +17,7 @@ use futures::TryStreamExt as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtselect_runner::http::{JSON_CONTENT_TYPE, ResponseWriter, mark_partial, write_resource_spans};
-use vtselect_runner::query::QuerySession;
+use vtselect_runner::query::{QuerySession, ResultKind};
 use vtselect_runner::span_size::spans_bytes;
 
 /// `GET /api/v3/spans`.
@@ -34,7 +34,7 @@ async fn search_spans(api: &JaegerApi, call: &JaegerApiCall) -> Result<Response,
         has_more: false,
         first_omitted: None,
     };
-    let session = call.begin_session(api).await?;
+    let session = call.begin_session(api, ResultKind::Traces).await?;
     collector
         .read(&session, search.into_plan(call.tenant()?, rows_shape(None)))
         .await?;

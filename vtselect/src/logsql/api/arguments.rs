@@ -101,6 +101,7 @@ pub(super) struct LogsqlRequest {
     pub(super) timeout: Option<Duration>,
     /// True if spans are counted by their sampling rate.
     pub(super) extrapolates: bool,
+    pub(super) result_kind: ResultKind,
 }
 
 impl LogsqlRequest {
@@ -128,12 +129,12 @@ impl LogsqlRequest {
         }
     }
 
-    /// Builds the `QueryRequest` that identifies the caller and says whether a partial result is acceptable. Results
-    /// must be complete unless the query's options or, failing that, the request's arguments allow otherwise.
+    /// Builds the `QueryRequest` that identifies the caller and says whether a partial result is acceptable. The
+    /// query's options take precedence over the request's arguments.
     pub(super) fn query_request(&self) -> Result<QueryRequest, LogsqlApiError> {
         let args = &self.args;
         let text = self.query.to_string();
-        let mut request = QueryRequest::new(&args.caller, &text, ResultKind::Numbers, &args.params)?;
+        let mut request = QueryRequest::new(&args.caller, &text, self.result_kind, &args.params)?;
         request.allow_partial = self.query.options.allow_partial_response.or(request.allow_partial);
         Ok(request)
     }
@@ -399,6 +400,7 @@ impl LogsqlArgs {
         Ok(LogsqlRequest {
             timeout: self.timeout()?,
             extrapolates: self.is_enabled("extrapolate"),
+            result_kind: ResultKind::Numbers,
             has_own_start: query.time_range().start > 0,
             args: self,
             query,

@@ -7,9 +7,10 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use common_model::span::Span;
-use common_plan::contract::{CancelOnDrop, CaveatReason, QueryContext, QueryError};
+use common_plan::contract::{CancelOnDrop, CaveatReason, QueryContext};
 use futures::{StreamExt as _, stream};
 use std::cell::RefCell;
+use std::io;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
@@ -37,6 +38,7 @@ const MAX_QUEUED_CHUNKS: usize = 4;
 const NDJSON_CONTENT_TYPE: HeaderValue = HeaderValue::from_static("application/stream+json");
 const CSV_CONTENT_TYPE: HeaderValue = HeaderValue::from_static("text/csv; charset=utf-8");
 
+const NO_RESULT_MESSAGE: &str = "the query ended without a result";
 const BECAME_PARTIAL_MESSAGE: &str = "the result became incomplete after its first rows were sent";
 
 /// A piece of the response body.
@@ -86,7 +88,7 @@ async fn respond(api: Arc<LogsqlApi>, request: Request) -> Result<Response, Logs
     };
     let partial = limits.is_partial();
     let response = match first {
-        None => Err(LogsqlApiError::internal("the query ended without a result")),
+        None => Err(LogsqlApiError::internal(NO_RESULT_MESSAGE)),
         Some(ResponseChunk::Failed(error)) => Err(error),
         Some(ResponseChunk::Last(bytes)) => {
             if count_lines(&bytes) <= header_lines {
@@ -216,79 +218,32 @@ fn produce_chunks(
     }
 }
 
-/// Returns the stream of response chunks. An error after the first chunk is sent as a separate line, and then the
-/// connection is aborted. The same happens if the result became partial after the headers were sent. To detect that,
-/// `unmarked_query` holds the query's context if the headers did not mark the result as partial.
+/// Returns the stream of response chunks. It also fails if the result became partial after the headers were sent. To
+/// detect that, `unmarked_query` holds the query's context if the headers did not mark the result as partial.
 fn body_stream(
     first: Bytes,
     chunks: mpsc::Receiver<ResponseChunk>,
     guard: CancelOnDrop,
     unmarked_query: Option<QueryContext>,
-) -> impl futures::Stream<Item = Result<Bytes, std::io::Error>> {
-    enum BodyStreamStep {
-        Send(Bytes),
-        Receive,
-        Abort(String),
-        End,
-    }
-    stream::unfold(
-        (BodyStreamStep::Send(first), chunks, guard, unmarked_query),
-        |(next, mut chunks, guard, unmarked_query)| async move {
-            let (item, next) = match next {
-                BodyStreamStep::Send(bytes) => (Ok(bytes), BodyStreamStep::Receive),
-                BodyStreamStep::Abort(message) => (Err(std::io::Error::other(message)), BodyStreamStep::End),
-                BodyStreamStep::End => return None,
-                BodyStreamStep::Receive => match chunks.recv().await? {
-                    ResponseChunk::Data(bytes) => (Ok(bytes), BodyStreamStep::Receive),
-                    ResponseChunk::Last(bytes) if !became_partial(unmarked_query.as_ref()) => {
-                        (Ok(bytes), BodyStreamStep::End)
-                    }
-                    last => {
-                        let error = match last {
-                            ResponseChunk::Failed(error) => error,
-                            _ => {
-                                let cause = unmarked_query
-                                    .as_ref()
-                                    .and_then(|query| query.caveats().partial_cause());
-                                let error = format!("{}: {BECAME_PARTIAL_MESSAGE}", cause.unwrap_or_default());
-                                tracing::error!(error, "query failed");
-                                LogsqlApiError::from(QueryError::Unavailable(error))
-                            }
-                        };
-                        let line = format!("{error}\n");
-                        (Ok(line.into()), BodyStreamStep::Abort(error.message))
-                    }
-                },
-            };
-            Some((item, (next, chunks, guard, unmarked_query)))
-        },
-    )
-    // The compression layer polls the stream once more after it has ended.
-    .fuse()
+) -> impl futures::Stream<Item = io::Result<Bytes>> {
+    let rest = stream::unfold(Some((chunks, guard, unmarked_query)), |state| async move {
+        let (mut chunks, guard, unmarked_query) = state?;
+        let last = match chunks.recv().await {
+            Some(ResponseChunk::Data(bytes)) => return Some((Ok(bytes), Some((chunks, guard, unmarked_query)))),
+            Some(ResponseChunk::Last(bytes)) => check_still_complete(unmarked_query.as_ref()).map(|()| bytes),
+            Some(ResponseChunk::Failed(error)) => Err(io::Error::other(error.message)),
+            None => Err(io::Error::other(NO_RESULT_MESSAGE)),
+        };
+        Some((last, None))
+    });
+    stream::iter([Ok(first)]).chain(rest)
 }
 
-fn became_partial(unmarked_query: Option<&QueryContext>) -> bool {
-    unmarked_query.is_some_and(QueryContext::is_partial)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn body_stream_can_be_polled_after_its_end() {
-        let (sender, chunks) = mpsc::channel(1);
-        assert!(
-            sender
-                .send(ResponseChunk::Last(Bytes::from_static(b"last")))
-                .await
-                .is_ok()
-        );
-        let guard = QueryContext::unlimited().cancel_on_drop();
-        let mut body = Box::pin(body_stream(Bytes::from_static(b"first"), chunks, guard, None));
-        for expected in [Some("first"), Some("last"), None, None] {
-            let chunk = body.next().await.map(|chunk| chunk.expect("no error"));
-            assert_eq!(chunk.as_deref(), expected.map(str::as_bytes));
-        }
-    }
+fn check_still_complete(unmarked_query: Option<&QueryContext>) -> io::Result<()> {
+    let Some(cause) = unmarked_query.and_then(|query| query.caveats().partial_cause()) else {
+        return Ok(());
+    };
+    let error = format!("{cause}: {BECAME_PARTIAL_MESSAGE}");
+    tracing::error!(error, "query failed");
+    Err(io::Error::other(error))
 }

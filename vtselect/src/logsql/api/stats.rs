@@ -37,7 +37,8 @@ async fn respond_instant(api: &LogsqlApi, request: Request) -> Result<Response, 
         .map_err(|e| LogsqlApiError::bad_request(e.to_string()))?;
     let eval_time = request.eval_time;
     api.execute_json(&request, None, move |engine, query, out| {
-        render_vector(engine, query, &columns, eval_time, out)
+        render_vector(engine, query, &columns, eval_time, out)?;
+        Ok(engine.session().check_numbers()?)
     })
     .await
 }
@@ -52,7 +53,8 @@ async fn respond_range(api: &LogsqlApi, request: Request) -> Result<Response, Lo
     columns.labels.retain(|label| label != TIME);
     let seconds = steps.length as f64 / SECOND as f64;
     api.execute_json(&request, Some(seconds), move |engine, query, out| {
-        render_matrix(engine, query, &columns, out)
+        render_matrix(engine, query, &columns, out)?;
+        Ok(engine.session().check_numbers()?)
     })
     .await
 }

@@ -8,15 +8,16 @@
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
-use axum::http::{HeaderValue, StatusCode};
+use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
 use common_plan::contract::CancelOnDrop;
 use common_plan::query::{CatalogQuery, QueryPlan};
-use futures::{StreamExt as _, stream};
+use futures::stream;
 use hashbrown::HashMap;
+use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
@@ -98,10 +99,14 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
         next_long_round: Instant::now(),
         seen: SeenRows::default(),
     };
-    // Compression would buffer the lines.
+    // Compression would buffer the lines, and so would nginx.
     let headers = [
         (CONTENT_TYPE, HeaderValue::from_static("application/x-ndjson")),
         (CONTENT_ENCODING, HeaderValue::from_static("identity")),
+        (
+            HeaderName::from_static("x-accel-buffering"),
+            HeaderValue::from_static("no"),
+        ),
     ];
     Ok((
         StatusCode::OK,
@@ -157,18 +162,9 @@ impl SeenRows {
     }
 }
 
-/// Streams the lines of every round that has any. An error is sent as a separate line, and then the connection is
-/// aborted.
-fn tail_stream(
-    tail: LiveTail,
-    ticks: Interval,
-    guard: CancelOnDrop,
-) -> impl futures::Stream<Item = Result<Bytes, std::io::Error>> {
-    stream::unfold(Some(Ok((tail, ticks, guard))), |state| async move {
-        let (mut tail, mut ticks, guard) = match state? {
-            Ok(running) => running,
-            Err(message) => return Some((Err(std::io::Error::other(message)), None)),
-        };
+/// Streams the lines of every round that has any, until a round fails.
+fn tail_stream(tail: LiveTail, ticks: Interval, guard: CancelOnDrop) -> impl futures::Stream<Item = io::Result<Bytes>> {
+    stream::try_unfold((tail, ticks, guard), |(mut tail, mut ticks, guard)| async move {
         loop {
             ticks.tick().await;
             let Ok(permit) = tail
@@ -186,18 +182,14 @@ fn tail_stream(
                 drop(permit);
                 (tail, lines)
             });
-            match task.await {
-                Ok((next, Ok(lines))) if lines.is_empty() => tail = next,
-                Ok((next, Ok(lines))) => return Some((Ok(Bytes::from(lines)), Some(Ok((next, ticks, guard))))),
-                Ok((_, Err(error))) => {
-                    let line = Bytes::from(format!("{error}\n"));
-                    return Some((Ok(line), Some(Err(error.to_string()))));
-                }
-                Err(error) => return Some((Err(std::io::Error::other(error)), None)),
+            let (next, lines) = task.await.map_err(io::Error::other)?;
+            let lines = lines.map_err(|error| io::Error::other(error.to_string()))?;
+            if !lines.is_empty() {
+                return Ok(Some((Bytes::from(lines), (next, ticks, guard))));
             }
+            tail = next;
         }
     })
-    .fuse()
 }
 
 impl LiveTail {
@@ -302,6 +294,7 @@ mod tests {
     use common_model::span::Span;
     use common_plan::contract::{BatchWrite, SpanSink as _};
     use common_plan::schedule::QueryThreadPool;
+    use futures::StreamExt as _;
     use tower::ServiceExt as _;
 
     /// Stores a span that started `seconds_ago` seconds ago.
@@ -364,13 +357,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_error_is_sent_as_a_line_and_ends_the_response() {
+    async fn an_error_ends_the_response() {
         let spans = Arc::new(MemoryStore::new());
         store_span(&spans, "first", 1, 0).await;
         let mut lines = tail(&spans, "copy+name+_time").await;
-        let line = lines.next().await.unwrap().unwrap();
-        assert_eq!(&line[..], b"live tailing needs the field _time\n");
-        assert!(lines.next().await.unwrap().is_err());
+        let error = lines.next().await.unwrap().unwrap_err();
+        assert_eq!(error.to_string(), "live tailing needs the field _time");
         assert!(lines.next().await.is_none());
     }
 

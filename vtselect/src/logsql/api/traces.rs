@@ -24,6 +24,7 @@ use vtselect_logsql::exec::{ExecError, RowBlock};
 use vtselect_logsql::plan::{NeededFields, RowLayout};
 use vtselect_runner::http::ResponseWriter;
 use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
+use vtselect_runner::query::ResultKind;
 
 /// Default number of traces per page.
 const DEFAULT_LIMIT: usize = 50;
@@ -56,7 +57,8 @@ pub(super) async fn traces(State(api): State<Arc<LogsqlApi>>, request: Request) 
 }
 
 async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {
-    let request = LogsqlArgs::from_request(request).await?.into_filter()?;
+    let mut request = LogsqlArgs::from_request(request).await?.into_filter()?;
+    request.result_kind = ResultKind::Traces;
     let params = TraceListParams::from_request(&request)?;
     api.execute_json(&request, None, move |engine, query, out| {
         params.query_page(engine, query, out)

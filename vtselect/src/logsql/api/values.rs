@@ -15,6 +15,7 @@ use vtselect_logsql::exec::{ArcStr, ExecError, RowDemand, json};
 use vtselect_logsql::fields::{LogsqlField, STREAM, STREAM_ID, StreamLabels};
 use vtselect_logsql::parse::parse_pipe;
 use vtselect_logsql::{ParseContext, quote_if_needed};
+use vtselect_runner::query::ResultKind;
 
 /// If at most this many values match `filter`, the most frequent ones are returned. Otherwise the choice is arbitrary.
 const MAX_RANKED_VALUES: u64 = 1_000;
@@ -71,6 +72,10 @@ async fn respond(api: &LogsqlApi, args: LogsqlArgs, kind: ListingKind) -> Result
     if request.args.is_enabled("ignore_pipes") {
         request.query.drop_pipes();
     }
+    // Pipes can turn counts into values.
+    if request.query.pipes.is_empty() {
+        request.result_kind = ResultKind::Traces;
+    }
     if let ListingKind::FieldValues(field) | ListingKind::LabelValues(field) = &kind {
         request.check_field(field)?;
     }
@@ -113,10 +118,15 @@ async fn respond(api: &LogsqlApi, args: LogsqlArgs, kind: ListingKind) -> Result
         };
         values.retain(|(value, _)| value.contains(&substring) && !(labels_only && value.is_empty()));
         values.sort_by(|(a, a_hits), (b, b_hits)| b_hits.cmp(a_hits).then_with(|| a.cmp(b)));
+        let session = engine.session();
+        let mut has_unknown_hits = session.is_partial() && !session.allows_partial_numbers();
         if let Ok(limit @ 1..) = usize::try_from(limit)
             && values.len() > limit
         {
             values.truncate(limit);
+            has_unknown_hits = true;
+        }
+        if has_unknown_hits {
             values.iter_mut().for_each(|(_, hits)| *hits = 0);
         }
         out.append(b"{\"values\":")?;

@@ -14,7 +14,7 @@ use axum::routing::get;
 use common_model::time::UnixNanos;
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::tenant_from_headers;
-use futures::{StreamExt as _, stream};
+use futures::stream;
 use replay::{AlertPreviewLine, AlertReplay};
 use request::PreviewRequest;
 use std::sync::Arc;
@@ -87,7 +87,7 @@ async fn preview(State(api): State<Arc<PreviewApi>>, request: Request) -> Result
     });
     // Compression would buffer the lines, and a proxy would close the idle connection.
     let headers = [(CONTENT_TYPE, "application/x-ndjson"), (CONTENT_ENCODING, "identity")];
-    Ok((headers, Body::from_stream(chunks.fuse())).into_response())
+    Ok((headers, Body::from_stream(chunks)).into_response())
 }
 
 fn to_ndjson(lines: &[AlertPreviewLine]) -> Result<Vec<u8>, serde_json::Error> {

@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use vtselect_runner::http::json;
+use vtselect_runner::query::ResultKind;
 
 /// Number of time buckets in the range. Each series gets one exemplar per bucket.
 const EXEMPLAR_TIME_BUCKETS: u64 = 50;
@@ -38,7 +39,7 @@ pub(in crate::prometheus) async fn exemplars(
     };
     let query = parse_query(request.required("query")?)?;
     let program = lower(&query, steps)?;
-    let mut session = PromqlSession::begin(&api, &request).await?;
+    let mut session = PromqlSession::begin(&api, &request, ResultKind::Traces).await?;
     let mut found: BTreeMap<SeriesLabels, Vec<(ExemplarSpan, f64)>> = BTreeMap::new();
     for selection in program.selections {
         // Exemplars are drawn in the metric's chart, so they use its unit.

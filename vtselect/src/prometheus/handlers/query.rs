@@ -17,6 +17,7 @@ use common_plan::contract::{CaveatReason, QueryError};
 use std::sync::Arc;
 use std::time::Duration;
 use vtselect_runner::http::ResponseWriter;
+use vtselect_runner::query::ResultKind;
 
 /// How far a selector without a range looks back, unless `lookback_delta` overrides it. The nodes of a service graph
 /// are queried with such selectors.
@@ -99,7 +100,7 @@ async fn run_query(
     let program = lower_with_end(&query, steps, end)?;
     let missed_spans = MissedSpanCheck::new(&program.selections, &steps);
     let limit = request.limit()?;
-    let mut session = PromqlSession::begin(&api, request).await?;
+    let mut session = PromqlSession::begin(&api, request, ResultKind::Numbers).await?;
     let concurrency = session.query_session().concurrency();
     let auxiliary = session.auxiliary();
     let caveats = session.caveats().clone();
@@ -110,6 +111,7 @@ async fn run_query(
     let (mut value, ()) = concurrency
         .both(Box::pin(session.run_program(program, steps)), check)
         .await?;
+    session.query_session().check_numbers()?;
     if let PromqlValue::Vector(series) = &mut value {
         series.truncate(limit);
     }

@@ -21,6 +21,8 @@ use vtselect_runner::http::{ResponseWriter, mark_partial, resource_groups, write
 use vtselect_runner::span_size::spans_bytes;
 use vtselect_traceql::plan::TraceQlSearch;
 
+const WARNING_ATTRIBUTE: &str = "vt.warning";
+
 /// `GET /api/traces/{id}`: returns OTLP `TracesData`. A time range in the request is only a hint, and is ignored.
 pub(in crate::tempo) async fn trace(
     State(api): State<Arc<TempoApi>>,
@@ -28,10 +30,14 @@ pub(in crate::tempo) async fn trace(
     call: TempoCall,
 ) -> Result<Response, TempoApiError> {
     let (trace, caveats) = fetch_trace(&api, &call, &id).await?;
-    let Some(trace) = trace else {
+    let Some(mut trace) = trace else {
         caveats.check_not_found()?;
         return Ok(not_found_response(&api, &id).await);
     };
+    // This version has no status, so only an attribute can tell its readers.
+    if let Some((first, warning)) = trace.spans.first_mut().zip(caveats.missing_data_warning()) {
+        first.attributes.push(Attribute::new(WARNING_ATTRIBUTE, warning));
+    }
     let format = if call.wants_protobuf {
         TraceResponseFormat::Protobuf
     } else {
@@ -76,7 +82,7 @@ pub(in crate::tempo) async fn trace_v2(
     let filtered = subset
         .as_ref()
         .map(|_| "only spans that match the query are returned".to_owned());
-    let partial_reason = caveats.partial_cause().or(filtered);
+    let partial_reason = caveats.missing_data_cause().or(filtered);
     let format = match (call.wants_protobuf, call.wants_llm_json) {
         (true, _) => TraceResponseFormat::Protobuf,
         (false, true) => TraceResponseFormat::LlmJson,

@@ -107,6 +107,7 @@ impl StreamingRangeQuery {
         let mut sent = self.sent;
         let build_messages = move |result| Ok((sent.build_messages(result)?, sent));
         let (messages, sent) = evaluate_request(&self.session, self.tenant, request, build_messages).await?;
+        self.session.check_numbers()?;
         Ok(Some((messages, Self { sent, ..self })))
     }
 }

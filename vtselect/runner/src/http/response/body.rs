@@ -132,8 +132,8 @@ impl ResponseBody {
         Ok(Self::new(vec![part]))
     }
 
-    /// Builds a response with status 200. If a streamed body fails, the connection is aborted, so that the client does
-    /// not take it for complete.
+    /// Builds a response with status 200. A streamed body may still fail, which
+    /// [`common_server::http::append_stream_errors`] reports to the client.
     pub fn into_response(mut self, content_type: &'static str) -> Response {
         let length = |part: &BodyPart| part.rest.is_none().then_some(part.bytes);
         let length: Option<usize> = self.parts.iter().map(length).sum();
@@ -195,7 +195,7 @@ pub(super) fn with_stall_timeout<T: Send + 'static>(
     received.chain(failure).fuse().boxed()
 }
 
-/// The client sees only a broken connection, so the log has to give the reason.
+/// A client that has stopped reading never sees the error, so the log has to give the reason.
 fn log_abort(error: &QueryError) {
     if !matches!(error, QueryError::Cancelled) {
         tracing::warn!(%error, "aborted a response after its first part was sent");
