@@ -5,6 +5,7 @@ use super::failure::{MAX_TEXT_BYTES, MemberFailure};
 use super::health::EndpointHealth;
 use super::protocol::{MemberInfo, PLAN_CONTENT_TYPE, PLAN_PATH, PlanRequest, SILENCE_TIMEOUT};
 use super::response::{FrameReader, ResultReader};
+use super::status::FederationMonitor;
 use axum::body::to_bytes;
 use axum::http::header::{ACCEPT_ENCODING, CONTENT_TYPE};
 use axum::http::{HeaderValue, Method, StatusCode};
@@ -20,7 +21,7 @@ use common_plan::wire::WireSchema;
 use common_server::rpc::messages::query_to_proto;
 use common_server::rpc::result_frames::ResultAssembler;
 use prost::Message as _;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use tokio::time::{Instant, timeout};
 use vtselect_runner::query::federation::{MemberCall, MemberEndpoint};
 
@@ -31,6 +32,8 @@ pub(super) struct RemoteEndpoint {
     pub member: String,
     pub client: RemoteClient,
     pub health: Arc<EndpointHealth>,
+    /// Knows the other members of this node.
+    pub monitor: OnceLock<Weak<FederationMonitor>>,
     resources: Arc<ResourceCache>,
 }
 
@@ -40,8 +43,14 @@ impl RemoteEndpoint {
             member: member.to_owned(),
             client,
             health: Arc::default(),
+            monitor: OnceLock::new(),
             resources: Arc::default(),
         }
+    }
+
+    /// True if the last probe has failed at once, so that another one is cheap and may find a new deployment id.
+    pub(super) fn may_have_restarted(&self) -> bool {
+        self.health.failure().is_some() && self.health.check().is_ok()
     }
 
     pub(super) async fn probe(&self) {
@@ -83,7 +92,13 @@ impl RemoteEndpoint {
     }
 
     /// Sends a plan, and reads the first frame of the response.
-    async fn begin(&self, tenant: TenantId, body: Bytes, deadline: Instant) -> Result<FrameReader, MemberFailure> {
+    async fn begin(
+        &self,
+        tenant: TenantId,
+        body: Bytes,
+        deadline: Instant,
+        context: &QueryContext,
+    ) -> Result<FrameReader, MemberFailure> {
         let response = self.send(Method::POST, Some(tenant), body);
         let response = self.health.wait_for(response, deadline).await??;
         if response.headers().get(CONTENT_TYPE) != Some(&HeaderValue::from_static(PLAN_CONTENT_TYPE)) {
@@ -91,6 +106,9 @@ impl RemoteEndpoint {
         }
         let mut frames = FrameReader::new(response.into_body(), self.health.clone(), deadline);
         let info = frames.next_frame().await?.info.ok_or(MemberFailure::Malformed)?;
+        if let Some(monitor) = self.monitor.get().and_then(Weak::upgrade) {
+            monitor.report_omitted_members(&self.member, &info.members, context.caveats());
+        }
         self.health.record_info(info)?;
         Ok(frames)
     }
@@ -123,7 +141,8 @@ impl MemberEndpoint for RemoteEndpoint {
             is_lookup: call.is_lookup,
         };
         let body = Bytes::from(request.encode_to_vec());
-        let frames = self.begin(query.plan.tenant, body, Instant::now() + time_limit).await?;
+        let deadline = Instant::now() + time_limit;
+        let frames = self.begin(query.plan.tenant, body, deadline, &context).await?;
         let reader = ResultReader {
             member: self.member.clone(),
             frames,
@@ -136,5 +155,9 @@ impl MemberEndpoint for RemoteEndpoint {
 
     fn deployment_id(&self) -> Option<String> {
         self.health.deployment_id()
+    }
+
+    fn url(&self) -> Option<&str> {
+        Some(self.client.url())
     }
 }

@@ -22,6 +22,7 @@ impl Default for EndpointHealth {
             info: MemberInfo {
                 deployment_id: None,
                 schemas: WireSchema::offered(),
+                members: Vec::new(),
             },
             failure: Some(MemberFailure::NotProbed),
             is_slow_to_fail: false,

@@ -8,6 +8,7 @@
 //! | `protocol` | The messages of `/select/plan` |
 //! | `server` | Runs the plans of other deployments |
 //! | `endpoint`, `response`, `health`, `failure` | Sends plans to one URL of a member, and tracks its health |
+//! | `nested`, `local_routes` | Warn of members that a result leaves out |
 //! | `status` | Reports the health of all members |
 
 mod client;
@@ -17,6 +18,8 @@ mod endpoint;
 mod failure;
 mod file;
 mod health;
+mod local_routes;
+mod nested;
 mod protocol;
 mod response;
 mod server;
@@ -28,6 +31,7 @@ mod storage_nodes;
 mod tests;
 
 pub(crate) use client::RemoteClient;
+pub(crate) use local_routes::warn_of_omitted_members;
 pub(crate) use service::FederationService;
 pub(crate) use status::FederationOpenApi;
 pub(crate) use storage_nodes::{MemberCredentialsConfig, are_members};

@@ -39,6 +39,19 @@ pub(super) struct MemberInfo {
     pub deployment_id: Option<String>,
     #[prost(uint32, repeated, tag = "2")]
     pub schemas: Vec<u32>,
+    /// Only in the response to a plan: the member's own members, which the result does not include.
+    #[prost(message, repeated, tag = "3")]
+    #[serde(skip)]
+    pub members: Vec<NestedMember>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct NestedMember {
+    #[prost(string, tag = "1")]
+    pub name: String,
+    /// The ids of those of its mirrors that have ever responded.
+    #[prost(string, repeated, tag = "2")]
+    pub deployment_ids: Vec<String>,
 }
 
 /// A frame without fields is a keepalive.

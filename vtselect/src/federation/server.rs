@@ -62,6 +62,7 @@ fn member_info(service: &FederationService) -> MemberInfo {
     MemberInfo {
         deployment_id: service.deployment_id(),
         schemas: WireSchema::offered(),
+        members: Vec::new(),
     }
 }
 
@@ -80,7 +81,10 @@ pub(super) async fn run_plan(
         ErrorCode::ErasurePlanDenied.add_to(response.headers_mut());
         return Ok(response);
     }
-    let info = member_info(&service);
+    let mut info = member_info(&service);
+    if let Some(monitor) = service.monitor() {
+        info.members = monitor.members_for(&plan.plan, plan.is_lookup).await;
+    }
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(async move {
         let outcome = tokio::select! {

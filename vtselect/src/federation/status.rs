@@ -72,7 +72,8 @@ impl FederationMonitor {
             "vt_federation_member_up",
             "1 if this URL of a federation member or of the archive can be queried"
         );
-        for index in 0..self.urls.len() {
+        for (index, url) in self.urls.iter().enumerate() {
+            url.endpoint.monitor.get_or_init(|| Arc::downgrade(self));
             tokio::spawn(probe_repeatedly(Arc::downgrade(self), index));
         }
     }

@@ -51,8 +51,10 @@ impl MissedSpanCheck {
     pub(super) async fn run(self, session: &PromqlSession, caveats: &QueryCaveats) {
         let mut checks = Vec::new();
         for (width, selections) in self.by_width {
-            if let Some(window) = AlertWindow::new(TimeRange::new(self.end.saturating_sub(width), self.end)) {
+            let range = TimeRange::new(self.end.saturating_sub(width), self.end);
+            if let Some(window) = AlertWindow::new(range) {
                 let mut session = session.auxiliary();
+                session.query_session_mut().run_checks_for(range);
                 checks.push(async move { (window, misses_spans(&mut session, window, selections).await) });
             }
         }

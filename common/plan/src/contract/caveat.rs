@@ -22,6 +22,8 @@ pub enum CaveatReason {
     DoubleCounting,
     /// The result depends on parts of traces that are not stored, or were not searched for.
     IncompleteTrace,
+    /// Numbers are estimated from a sample of the stored traces. The message states their error.
+    TraceSample,
     /// Matching spans ended in the time range, but do not count because they started earlier.
     LongSpans,
     /// A part of the request cannot match or take effect.
@@ -37,13 +39,14 @@ pub enum CaveatReason {
 }
 
 impl CaveatReason {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 13] = [
         Self::Partial,
         Self::TruncatedTrace,
         Self::LimitReached,
         Self::OmittedData,
         Self::DoubleCounting,
         Self::IncompleteTrace,
+        Self::TraceSample,
         Self::LongSpans,
         Self::NoEffect,
         Self::Interpretation,
@@ -61,6 +64,7 @@ impl CaveatReason {
             Self::OmittedData => "omitted_data",
             Self::DoubleCounting => "double_counting",
             Self::IncompleteTrace => "incomplete_trace",
+            Self::TraceSample => "trace_sample",
             Self::LongSpans => "long_spans",
             Self::NoEffect => "no_effect",
             Self::Interpretation => "interpretation",

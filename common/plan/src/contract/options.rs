@@ -55,6 +55,9 @@ pub struct PlanHints {
     /// range: see [`SearchRange`](crate::query::traces::SearchRange). A store that ignores this causes a caveat. Never
     /// set it for a plan that copies or deletes data.
     pub matches_overlap: bool,
+    /// The plan only looks for the caveats of another result, so its time range is not that of the request. This is not
+    /// sent to stores.
+    pub is_check: bool,
 }
 
 impl PlanHints {

@@ -103,6 +103,7 @@ pub fn query_from_proto(
             picks_exemplars: request.picks_exemplars,
             has_exclusive_traces: request.has_exclusive_traces,
             enough_groups: usize::try_from(request.enough_groups).unwrap_or(usize::MAX),
+            is_check: false,
         },
     };
     let query = NodeQuery {

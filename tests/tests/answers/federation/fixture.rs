@@ -202,7 +202,7 @@ pub fn server_span(trace: u64) -> Span {
     }
 }
 
-fn service(name: &str) -> Arc<Resource> {
+pub fn service(name: &str) -> Arc<Resource> {
     Arc::new(Resource {
         attributes: vec![Attribute::new(SERVICE_NAME, name)],
         ..Resource::default()

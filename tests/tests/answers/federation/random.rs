@@ -89,6 +89,7 @@ impl RandomFederation {
         let failing = self.inject_faults(random);
         let names_failure = |message: &str| failing.is_some_and(|name| message.contains(&format!("member {name}")));
         let may_exceed_budget = self.budget.may_be_exceeded_by(&plan.shape);
+        let is_grouping = matches!(plan.shape, QueryShape::SpanGroups(_) | QueryShape::ServiceGraph(_));
         let mut request = request(&TENANTS[1..self.tenants]);
         request.allow_partial = *random.pick(&[None, Some(true), Some(false)]);
         let must_be_exact = request.allow_partial == Some(false);
@@ -106,6 +107,8 @@ impl RandomFederation {
             Ok(result) => result,
             Err(QueryError::Unavailable(message)) if names_failure(&message) && !options.partial_allowed => return,
             Err(QueryError::Unavailable(_)) if may_exceed_budget && must_be_exact => return,
+            // A grouping fails if not even a sample fits into the budget.
+            Err(QueryError::Unavailable(_)) if may_exceed_budget && is_grouping && !options.partial_allowed => return,
             Err(error) => panic!("{error}: {plan:?}"),
         };
 
@@ -116,6 +119,7 @@ impl RandomFederation {
             let has_cause = match caveat.reason {
                 CaveatReason::Partial => names_failure(&caveat.message) && options.partial_allowed,
                 CaveatReason::IncompleteTrace => may_exceed_budget && !must_be_exact,
+                CaveatReason::TraceSample => may_exceed_budget && is_grouping && !must_be_exact,
                 _ => false,
             };
             assert!(has_cause, "{caveat:?}: {plan:?}");

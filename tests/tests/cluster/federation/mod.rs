@@ -2,6 +2,7 @@
 
 mod failures;
 mod long;
+mod omitted_members;
 
 use common_model::span::Span;
 use std::path::Path;

@@ -171,7 +171,7 @@ pub const CHILD_SEARCH_MARGIN: Duration = Duration::from_secs(600);
 pub const UNKNOWN_CALLER: &str = "user";
 
 /// Number of values that every group key starts with: client, server and connection type.
-const KEY_PREFIX_LEN: usize = 3;
+pub const KEY_PREFIX_LEN: usize = 3;
 
 impl ServiceGraphQuery {
     /// Returns the query for [`ServiceEdge`]s without wait times, client times and addresses.

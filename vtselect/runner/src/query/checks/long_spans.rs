@@ -77,6 +77,7 @@ impl QuerySession {
         let Some(window) = AlertWindow::new(plan.range) else {
             return;
         };
+        self.record_range(plan.range);
         let (earlier, is_missed) = window.missed_spans();
         // Usually there are no such spans at all, and the lookups that some filters need are saved. That is not
         // worth a second round trip.

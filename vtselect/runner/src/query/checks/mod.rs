@@ -14,7 +14,7 @@ pub(super) use seen_attributes::SeenAttributes;
 use super::QuerySession;
 use common_model::span::sampling::SamplingSigns;
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::contract::{QueryCaveats, QueryError};
+use common_plan::contract::{PlanHints, QueryCaveats, QueryError};
 use common_plan::query::{
     AggregateFunction, AggregateQuery, FunctionKind, QueryPlan, QueryResult, QueryShape, SpanFilter, TraceOrder,
 };
@@ -129,7 +129,11 @@ impl QuerySession {
             filter,
             shape,
         };
-        let context = self.context.scoped().auxiliary();
+        let hints = PlanHints {
+            is_check: true,
+            ..self.context.options().hints
+        };
+        let context = self.context.scoped().auxiliary().with_hints(hints);
         let run = async {
             let mut result = QueryResult::empty_for(&plan);
             let mut parts = self.stream_in(context.clone(), plan).await?;

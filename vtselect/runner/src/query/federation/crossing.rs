@@ -1,7 +1,8 @@
 //! Finds and fetches crossing traces. Each target lists some of its traces, and the others look them up.
 
-use super::fanout::Fanout;
+use super::fanout::{Fanout, TargetPlans};
 use super::lookup::required_traces;
+use super::windows;
 use crate::query::fetched_traces::{TRACES_PER_BATCH, run_blocking};
 use common_model::ids::TraceId;
 use common_model::time::{TimeRange, UnixNanos};
@@ -10,17 +11,16 @@ use common_plan::query::parts::PartQuery;
 use common_plan::query::traces::TraceHorizon;
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, RankedTrace, SpanFilter};
 use std::collections::BTreeSet;
-use std::time::Duration;
 use tokio::time::Instant;
 
-/// The default of `--storage.maxTraceDuration`. It only affects traces with a root long after their first span.
-const MAX_TRACE_DURATION: Duration = Duration::from_secs(86_400);
+const EXCEEDED_BUDGET: &str = "not all traces could be joined across tenants or members within the limits of one \
+    query, so calls and matches that cross them may be missing or wrong; narrow the time range or the filter";
 
 /// A batch has one trace for this many bytes of the memory limit, which suffices for a hundred ordinary spans.
 const BYTES_PER_FETCHED_TRACE: usize = 64 << 10;
 
-/// Limits the work of one plan on crossing traces, which may also take a third of the remaining time. Beyond it, the
-/// targets evaluate their fragments alone.
+/// Limits the work of one plan on crossing traces, which may also take a third of the remaining time. Beyond it,
+/// groups are estimated, and searches use the matches of the fragments.
 #[derive(Clone, Copy, Debug)]
 pub struct CrossingBudget {
     /// The trace ids that all targets together may list.
@@ -41,8 +41,12 @@ impl Default for CrossingBudget {
 /// Trace ids from each target.
 pub(super) type TraceLists = Vec<BTreeSet<TraceId>>;
 
-pub(super) fn horizon(plan: &QueryPlan) -> TraceHorizon {
-    TraceHorizon::new(plan.range, MAX_TRACE_DURATION)
+/// The first call of a request can take a round trip, so make it concurrently with other work.
+pub(super) async fn horizon(fanout: &Fanout, plan: &QueryPlan) -> TraceHorizon {
+    if plan.range.start == TimeRange::ALL.start {
+        return TraceHorizon::UNLIMITED;
+    }
+    TraceHorizon::new(plan.range, windows::max_trace_duration(fanout, plan.range).await)
 }
 
 pub(super) fn deadline(fanout: &Fanout) -> Instant {
@@ -74,18 +78,28 @@ pub(super) async fn within_budget<T>(
     }
 }
 
+pub(super) fn exceeded_budget() -> QueryError {
+    QueryError::Unavailable(EXCEEDED_BUDGET.to_owned())
+}
+
 /// Adds the caveat of an exceeded budget, or fails if the request needs an exact result.
 pub(super) fn report_exceeded_budget(fanout: &Fanout) -> Result<(), QueryError> {
-    const MESSAGE: &str = "not all traces could be joined across tenants or members within the limits of one query, so \
-        calls and matches that cross them may be missing or wrong; narrow the time range or the filter";
     if fanout.must_be_exact {
-        return Err(QueryError::Unavailable(MESSAGE.to_owned()));
+        return Err(exceeded_budget());
     }
-    fanout.context.caveats().add(CaveatReason::IncompleteTrace, MESSAGE);
+    let caveats = fanout.context.caveats();
+    caveats.add(CaveatReason::IncompleteTrace, EXCEEDED_BUDGET);
     Ok(())
 }
 
-pub(super) fn to_lists(results: Vec<Option<QueryResult>>) -> Result<TraceLists, QueryError> {
+/// Runs plans that list traces. Returns `None` if the targets list more than `limit` together.
+pub(super) async fn list(fanout: &Fanout, plans: TargetPlans, limit: usize) -> Result<Option<TraceLists>, QueryError> {
+    let lists = to_lists(fanout.collect_each(plans).await?)?;
+    let distinct: BTreeSet<&TraceId> = lists.iter().flatten().collect();
+    Ok((distinct.len() <= limit).then_some(lists))
+}
+
+fn to_lists(results: Vec<Option<QueryResult>>) -> Result<TraceLists, QueryError> {
     let to_list = |result| match result {
         None => Ok(BTreeSet::new()),
         Some(QueryResult::TraceIds(ids)) => Ok(BTreeSet::from_iter(ids)),
@@ -101,6 +115,7 @@ pub(super) async fn find(
     lists: &TraceLists,
 ) -> Result<BTreeSet<TraceId>, QueryError> {
     let fanout = fanout.scoped();
+    let horizon = horizon(&fanout, plan).await;
     let mut plans = Vec::new();
     for (index, target) in fanout.targets.iter().enumerate() {
         let ids = listed_by_others(lists, index);
@@ -111,7 +126,7 @@ pub(super) async fn find(
         let range = if ids.len() <= TRACES_PER_BATCH {
             TimeRange::ALL
         } else {
-            TimeRange::new(horizon(plan).time, UnixNanos::MAX)
+            TimeRange::new(horizon.time, UnixNanos::MAX)
         };
         plans.push((!ids.is_empty()).then(|| QueryPlan {
             tenant: target.tenant,
@@ -138,8 +153,14 @@ pub(super) async fn evaluate_batch<T: Send + 'static>(
     ids: Vec<TraceId>,
     evaluate: impl FnOnce(&[RankedTrace]) -> T + Send + 'static,
 ) -> Result<T, QueryError> {
-    let mut batch = fanout.scoped();
-    batch.context = batch.context.for_many_traces();
+    let batch = for_batch(fanout);
     let (traces, _) = batch.fetch(ids).await?;
     run_blocking(move || evaluate(&traces)).await
+}
+
+/// Returns the fan-out that fetches one batch of traces. It holds their memory until it is dropped.
+pub(super) fn for_batch(fanout: &Fanout) -> Fanout {
+    let mut batch = fanout.scoped();
+    batch.context = batch.context.for_many_traces();
+    batch
 }

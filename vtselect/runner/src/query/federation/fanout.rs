@@ -4,6 +4,7 @@ use super::buffer::MEMORY_PURPOSE;
 use super::crossing::CrossingBudget;
 use super::members::{LOCAL_MEMBER, MemberCall};
 use super::targets::Target;
+use super::windows::RequestTimes;
 use crate::query::memory_size::result_bytes;
 use common_model::ids::{TenantId, TraceId};
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream};
@@ -21,6 +22,7 @@ pub(super) struct Fanout {
     pub targets: Vec<Arc<Target>>,
     pub context: QueryContext,
     pub call: MemberCall,
+    pub times: Arc<RequestTimes>,
     pub budget: CrossingBudget,
     /// The request has refused partial results, so exceeding the budget is an error.
     pub must_be_exact: bool,

@@ -3,7 +3,8 @@
 
 use super::buffer::MEMORY_PURPOSE;
 use super::crossing::{self, TraceLists};
-use super::fanout::{Fanout, TargetPlans};
+use super::estimate;
+use super::fanout::Fanout;
 use crate::query::PlanConcurrency;
 use crate::query::fetched_traces::compile_grouping;
 use common_model::ids::TraceId;
@@ -13,7 +14,6 @@ use common_plan::query::graph::CHILD_SEARCH_MARGIN;
 use common_plan::query::parts::{HiddenSpans, HiddenTraces, PartQuery, RestrictedQuery, TraceGrouping};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, RankedTrace, ScanStats, SpanFilter};
 use futures::{StreamExt, stream};
-use std::collections::BTreeSet;
 
 /// Evaluates `plan`, whose shape is `grouping`.
 pub(super) async fn evaluate(
@@ -25,13 +25,14 @@ pub(super) async fn evaluate(
         let groups = group_traces(&fanout.scoped(), plan, &traces).await?;
         return Ok(stream::iter([Ok(groups)]).boxed());
     }
-    let work = group_crossing_traces(fanout.scoped(), plan);
-    let Some((traces, groups)) = crossing::within_budget(crossing::deadline(fanout), work)
-        .await?
-        .flatten()
-    else {
-        crossing::report_exceeded_budget(fanout)?;
-        return Ok(fanout.stream(fanout.clipped(plan)));
+    let deadline = crossing::deadline(fanout);
+    let found = crossing::within_budget(deadline, find_crossing(fanout.scoped(), plan)).await?;
+    let traces = match found.flatten() {
+        Some(traces) if traces.len() <= fanout.budget.fetched_traces => traces,
+        too_many => return estimate::evaluate(fanout, plan, too_many).await,
+    };
+    let Some(groups) = crossing::within_budget(deadline, group_traces(&fanout.scoped(), plan, &traces)).await? else {
+        return estimate::evaluate(fanout, plan, Some(traces)).await;
     };
     let mut target_plan = plan.clone();
     if !traces.is_empty() {
@@ -45,24 +46,18 @@ pub(super) async fn evaluate(
     Ok(own_part.chain(fanout.stream(fanout.clipped(&target_plan))).boxed())
 }
 
-/// Returns the crossing traces and their groups, or `None` if there are too many.
-async fn group_crossing_traces(
-    fanout: Fanout,
-    plan: &QueryPlan,
-) -> Result<Option<(Vec<TraceId>, QueryResult)>, QueryError> {
-    let Some(lists) = list_traces(&fanout, plan).await? else {
+/// Returns the crossing traces, or `None` if there are too many to list them.
+async fn find_crossing(fanout: Fanout, plan: &QueryPlan) -> Result<Option<Vec<TraceId>>, QueryError> {
+    let (lists, _) = tokio::join!(list_traces(&fanout, plan), crossing::horizon(&fanout, plan));
+    let Some(lists) = lists? else {
         return Ok(None);
     };
-    let traces = Vec::from_iter(crossing::find(&fanout, plan, &lists).await?);
-    if traces.len() > fanout.budget.fetched_traces {
-        return Ok(None);
-    }
-    let groups = group_traces(&fanout, plan, &traces).await?;
-    Ok(Some((traces, groups)))
+    Ok(Some(Vec::from_iter(crossing::find(&fanout, plan, &lists).await?)))
 }
 
 async fn group_traces(fanout: &Fanout, plan: &QueryPlan, traces: &[TraceId]) -> Result<QueryResult, QueryError> {
-    let (mut groups, add_trace) = compile_grouping(plan, crossing::horizon(plan), fanout.context.clone())?;
+    let horizon = crossing::horizon(fanout, plan).await;
+    let (mut groups, add_trace) = compile_grouping(plan, horizon, fanout.context.clone())?;
     for batch in traces.chunks(crossing::batch_size(fanout)) {
         let previous_bytes = groups.memory_bytes();
         let add_trace = add_trace.clone();
@@ -106,8 +101,8 @@ async fn list_traces(fanout: &Fanout, plan: &QueryPlan) -> Result<Option<TraceLi
         }),
     };
     let listings = vec![
-        list(fanout, fanout.clipped(&candidates), max_candidates),
-        list(fanout, fanout.unclipped(&rootless), max_rootless),
+        crossing::list(fanout, fanout.clipped(&candidates), max_candidates),
+        crossing::list(fanout, fanout.unclipped(&rootless), max_rootless),
     ];
     let mut listings = PlanConcurrency::Concurrent.in_order(listings);
     while let Some(outcome) = listings.next().await {
@@ -116,11 +111,4 @@ async fn list_traces(fanout: &Fanout, plan: &QueryPlan) -> Result<Option<TraceLi
         }
     }
     Ok(None)
-}
-
-/// Returns `None` if the targets list more than `limit` traces.
-async fn list(fanout: &Fanout, plans: TargetPlans, limit: usize) -> Result<Option<TraceLists>, QueryError> {
-    let lists = crossing::to_lists(fanout.collect_each(plans).await?)?;
-    let distinct: BTreeSet<&TraceId> = lists.iter().flatten().collect();
-    Ok((distinct.len() <= limit).then_some(lists))
 }

@@ -94,6 +94,7 @@ fn detach(fanout: &Fanout) -> Fanout {
         targets: targets::detached(&fanout.targets),
         context: QueryContext::new(CHECK_TIMEOUT, MAX_CHECK_BYTES).with_options(options),
         call: MemberCall::default(),
+        times: Arc::default(),
         ..*fanout
     }
 }

@@ -5,10 +5,12 @@ use super::fanout::Fanout;
 use super::lookup::required_traces;
 use super::members::{Federation, MemberCall};
 use super::targets::{self, Target, reads_all_copies};
+use super::windows::{self, RequestTimes};
 use super::{groups, summaries};
 use crate::query::QueryRequest;
 use common_macros::boxed_async;
 use common_model::ids::{TenantId, TraceId};
+use common_model::time::TimeRange;
 use common_plan::contract::{CaveatReason, QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::parts::TraceGrouping;
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, TraceOrder};
@@ -26,6 +28,7 @@ pub struct UnionSource {
     targets: Result<Vec<Arc<Target>>, QueryError>,
     user: Option<Arc<str>>,
     must_be_exact: bool,
+    times: Arc<RequestTimes>,
     opened_traces: Mutex<HashSet<TraceId>>,
 }
 
@@ -38,6 +41,7 @@ impl UnionSource {
             tenant,
             user: request.caller.user.clone(),
             must_be_exact: request.allow_partial == Some(false),
+            times: Arc::default(),
             opened_traces: Mutex::default(),
         }
     }
@@ -45,6 +49,11 @@ impl UnionSource {
     /// See [`QuerySession::open_traces`](crate::query::QuerySession::open_traces).
     pub fn open_traces(&self, ids: &[TraceId]) {
         self.opened_traces.lock().extend(ids);
+    }
+
+    /// Declares that the request covers `range`. A check may start before the plan that shows this.
+    pub fn record_range(&self, range: TimeRange) {
+        self.times.record(range);
     }
 
     /// True if plans travel to another deployment.
@@ -73,6 +82,7 @@ impl SpanSource for UnionSource {
                 user: self.user.clone(),
                 is_lookup: self.is_lookup(&plan),
             },
+            times: self.times.clone(),
             budget: self.federation.budget,
             must_be_exact: self.must_be_exact,
         };
@@ -103,7 +113,8 @@ fn not_federated() -> QueryError {
     QueryError::Invalid("this query can read only one tenant of one deployment".to_owned())
 }
 
-async fn execute(fanout: Fanout, plan: &QueryPlan) -> Result<QueryResultStream, QueryError> {
+async fn execute(mut fanout: Fanout, plan: &QueryPlan) -> Result<QueryResultStream, QueryError> {
+    windows::select_targets(&mut fanout, plan).await;
     let result = match &plan.shape {
         QueryShape::TracesById(ids) => {
             let (found, stats) = fanout.scoped().fetch(ids.clone()).await?;

@@ -8,6 +8,7 @@ use common_model::ids::TraceId;
 use common_plan::contract::QueryError;
 use common_plan::query::traces::{CompiledTraceQuery, SearchRange, SummariesQuery, TraceSummary};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, RankedTrace, ScanStats};
+use futures::FutureExt as _;
 use std::cmp::Reverse;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,9 +45,10 @@ pub(super) async fn evaluate(
             plan,
             query,
         };
-        let (mut matches, candidates) = tokio::try_join!(
+        let (mut matches, candidates, _) = tokio::try_join!(
             search.find_matches(limit),
-            search.rank_candidates(0, INITIAL_CANDIDATES)
+            search.rank_candidates(0, INITIAL_CANDIDATES),
+            crossing::horizon(fanout, plan).map(Ok)
         )?;
         let deadline = *deadline.get_or_insert_with(|| crossing::deadline(fanout));
         let work = search.complete(&mut matches, candidates, &mut fetch_budget);
@@ -244,7 +246,7 @@ impl Search<'_> {
     async fn replace_summaries(&self, matches: &mut Matches, ids: Vec<TraceId>) -> Result<(), QueryError> {
         let program = CompiledTraceQuery::with_summaries(&self.plan.filter, self.query)?;
         let range = SearchRange::for_plan(self.plan, &self.fanout.context);
-        let horizon = crossing::horizon(self.plan);
+        let horizon = crossing::horizon(&self.fanout, self.plan).await;
         let summarize = move |traces: &[RankedTrace]| -> Vec<TraceSummary> {
             let traces = traces.iter();
             traces

@@ -16,12 +16,15 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 /// One tenant of one member, for the duration of a request.
+#[derive(Clone)]
 pub(super) struct Target {
     pub member: Arc<Member>,
     /// As the member knows it.
     pub tenant: TenantId,
     /// The reason for each mirror that has failed. It stays excluded, so that the plans of a request agree.
-    failures: Mutex<HashMap<usize, String>>,
+    failures: Arc<Mutex<HashMap<usize, String>>>,
+    /// The result is complete without this target.
+    is_optional: bool,
     shared: Arc<SharedState>,
 }
 
@@ -70,7 +73,8 @@ pub(super) fn select(
             targets.push(Arc::new(Target {
                 member: member.clone(),
                 tenant,
-                failures: Mutex::default(),
+                failures: Arc::default(),
+                is_optional: false,
                 shared: shared.clone(),
             }));
         }
@@ -84,7 +88,8 @@ pub(super) fn detached(targets: &[Arc<Target>]) -> Vec<Arc<Target>> {
     let detach = |target: &Arc<Target>| Target {
         member: target.member.clone(),
         tenant: target.tenant,
-        failures: Mutex::default(),
+        failures: Arc::default(),
+        is_optional: false,
         shared: shared.clone(),
     };
     targets.iter().map(detach).map(Arc::new).collect()
@@ -96,6 +101,14 @@ pub(super) fn reads_all_copies(plan: &QueryPlan, call: &MemberCall) -> bool {
 }
 
 impl Target {
+    /// Returns the same target, whose failure is ignored.
+    pub(super) fn to_optional(&self) -> Self {
+        Self {
+            is_optional: true,
+            ..self.clone()
+        }
+    }
+
     /// Returns `plan` for the member's window, or `None` if the member has nothing to contribute.
     pub(super) fn clip(&self, plan: &QueryPlan, context: &QueryContext) -> Option<QueryPlan> {
         let start = plan.range.start;
@@ -226,6 +239,9 @@ impl Target {
     }
 
     fn report_failure(&self, reason: &str, context: &QueryContext) -> Result<(), QueryError> {
+        if self.is_optional {
+            return Ok(());
+        }
         let cause = format!("member {} cannot be read: {reason}", self.member.name);
         if !context.is_partial_allowed() {
             return Err(QueryError::Unavailable(cause));
