@@ -89,7 +89,7 @@ impl SpanSource for CaveatSource {
 }
 
 /// Serves `traces` traces, each with one span that has its own name.
-async fn serve(reason: Option<CaveatReason>, flag: AllowPartial, traces: u64) -> Router {
+async fn serve(reason: Option<CaveatReason>, flag: AllowPartial) -> Router {
     let start = UnixNanos::now().saturating_sub(Duration::from_secs(200));
     let span = |number: u64| Span {
         trace_id: TraceId(u128::from(number).to_be_bytes()),
@@ -104,7 +104,7 @@ async fn serve(reason: Option<CaveatReason>, flag: AllowPartial, traces: u64) ->
         }),
         ..Span::default()
     };
-    let spans = (1..=traces).map(span).collect();
+    let spans = vec![span(1)];
     let config = SelectConfig {
         search_allow_partial_response: flag,
         ..SelectConfig::default()
@@ -166,8 +166,8 @@ async fn grpc_codes(router: &Router) -> [Code; 2] {
 #[tokio::test]
 async fn numbers_that_lack_data_fail_unless_the_request_or_the_operator_allows_them() {
     for reason in [CaveatReason::Partial, CaveatReason::OmittedData] {
-        let default = serve(Some(reason), AllowPartial::default(), 1).await;
-        let permissive = serve(Some(reason), AllowPartial::All, 1).await;
+        let default = serve(Some(reason), AllowPartial::default()).await;
+        let permissive = serve(Some(reason), AllowPartial::All).await;
         for path in NUMBERS {
             let unavailable = if path.starts_with("prometheus") { 503 } else { 502 };
             for (router, parameter, status) in [
@@ -189,7 +189,7 @@ async fn numbers_that_lack_data_fail_unless_the_request_or_the_operator_allows_t
 
 #[tokio::test]
 async fn an_estimate_succeeds_and_has_its_message_wherever_there_is_a_field() {
-    let router = serve(Some(CaveatReason::TraceSample), AllowPartial::default(), 1).await;
+    let router = serve(Some(CaveatReason::TraceSample), AllowPartial::default()).await;
     for path in NUMBERS {
         let reply = get(&router, path).await;
         assert!(reply.status == 200 && reply.headers.contains(CAUSE), "{path}");
@@ -206,7 +206,7 @@ async fn an_estimate_succeeds_and_has_its_message_wherever_there_is_a_field() {
 #[tokio::test]
 async fn searches_and_lists_of_names_work_while_data_is_missing() {
     for reason in [CaveatReason::Partial, CaveatReason::OmittedData] {
-        let router = serve(Some(reason), AllowPartial::default(), 1).await;
+        let router = serve(Some(reason), AllowPartial::default()).await;
         for path in SEARCHES_AND_LISTS {
             let reply = get(&router, path).await;
             assert_eq!(reply.status, 200, "{reason:?} {path}: {}", reply.body);
@@ -217,7 +217,7 @@ async fn searches_and_lists_of_names_work_while_data_is_missing() {
 
 #[tokio::test]
 async fn a_partial_list_of_values_has_counts_only_if_they_are_allowed() {
-    let router = serve(Some(CaveatReason::Partial), AllowPartial::default(), 1).await;
+    let router = serve(Some(CaveatReason::Partial), AllowPartial::default()).await;
     for (parameter, hits) in [("", 0), ("&allow_partial_response=1", 1)] {
         let reply = get(&router, &format!("logsql/field_values?query=*&field=name{parameter}")).await;
         assert_eq!(reply.json()["values"], json!([{"value": "op1", "hits": hits}]));
@@ -229,7 +229,7 @@ async fn a_partial_list_of_values_has_counts_only_if_they_are_allowed() {
 #[tokio::test]
 async fn a_trace_that_may_lack_spans_says_so_in_the_field_that_its_client_shows() {
     for reason in [Some(CaveatReason::Partial), Some(CaveatReason::OmittedData), None] {
-        let router = serve(reason, AllowPartial::default(), 1).await;
+        let router = serve(reason, AllowPartial::default()).await;
         for (path, field) in [
             ("jaeger/api/traces/", "/data/0/spans/0/warnings"),
             ("jaeger/api/traces?raw=true&traceID=", "/data/0/spans/0/warnings"),
@@ -242,23 +242,5 @@ async fn a_trace_that_may_lack_spans_says_so_in_the_field_that_its_client_shows(
             let shown = body.pointer(field).map(Value::to_string).unwrap_or_default();
             assert_eq!(shown.contains(CAUSE), reason.is_some(), "{reason:?} {path}: {body}");
         }
-    }
-}
-
-#[tokio::test]
-async fn traceql_metrics_leave_out_series_only_if_that_was_requested() {
-    let path = "tempo/api/metrics/query?q=%7B%7D%7Crate()+by+(name)";
-    let router = serve(None, AllowPartial::default(), 1_001).await;
-    let rejected = get(&router, path).await;
-    assert!(rejected.status == 400 && rejected.body.contains("more than 1000 series"));
-    assert_eq!(grpc_codes(&router).await, [Code::Ok, Code::InvalidArgument]);
-    for (parameter, series, status) in [
-        ("maxSeries=1000", 1_000, json!("PARTIAL")),
-        ("allow_partial_response=1", 1_000, json!("PARTIAL")),
-        ("maxSeries=1001", 1_001, Value::Null),
-    ] {
-        let body = get(&router, &format!("{path}&{parameter}")).await.json();
-        let found = (body["series"].as_array().unwrap().len(), &body["status"]);
-        assert_eq!(found, (series, &status), "{parameter}");
     }
 }

@@ -23,13 +23,11 @@ const STEPS = 120;
 /** The number of colors. Further series are gray. */
 const COLORED_SERIES = 12;
 const MAX_SERIES = 200;
-/** Without an explicit limit, the server fails instead of leaving out series. */
-const MAX_FETCHED_SERIES = 1000;
 
 /** @param {string} query @param {TimeRange} range @param {AbortSignal} signal @returns {Promise<MetricsResult>} */
 export async function fetchMetrics(query, range, signal) {
   const step = Math.max(1000, timeStep(toMs(range.to) - toMs(range.from), STEPS));
-  const params = { q: query, ...rangeParams(range), step: serializeDuration(step * 1e6), maxSeries: MAX_FETCHED_SERIES };
+  const params = { q: query, ...rangeParams(range), step: serializeDuration(step * 1e6) };
   const { value, partial } = await fetchJson('tempo/api/metrics/query_range', params, { signal });
   /** @type {import('./types.js').TempoSeries[]} */
   const returned = value.series ?? [];

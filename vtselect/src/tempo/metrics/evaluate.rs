@@ -4,7 +4,7 @@
 use super::MetricsIntervals;
 use super::combine::{cmp_by_labels, combine_series};
 use super::function_result::MetricsFunctionResult;
-use super::request::{DEFAULT_MAX_SERIES, MetricsQueryKind, TempoMetricsRequest};
+use super::request::{MetricsQueryKind, TempoMetricsRequest};
 use super::series::{self, SeriesLabel, SeriesLabelValue, TraceQlSeries, keep_largest, magnitude};
 use crate::tempo::TempoApi;
 use crate::tempo::comparisons::check_comparisons;
@@ -31,8 +31,6 @@ pub(super) struct MetricsQueryResult {
     pub(super) stats: ScanStats,
     /// True if series were dropped because of the series limit.
     pub(super) is_truncated: bool,
-    /// False if `is_truncated` fails the query. Grafana shows neither the status nor the message of a response.
-    allows_truncation: bool,
     /// True if some data was unreachable.
     pub(super) partial: bool,
     context: QueryContext,
@@ -98,7 +96,6 @@ pub(super) async fn evaluate_request<T: Send + 'static>(
             intervals: request.intervals,
             stats,
             is_truncated,
-            allows_truncation: request.has_series_limit || context.is_partial_allowed(),
             partial,
             context,
         })
@@ -150,13 +147,7 @@ impl MetricsQueryResult {
         &self.context
     }
 
-    fn status(&self) -> Result<(PartialStatus, String), QueryError> {
-        if self.is_truncated && !self.allows_truncation {
-            return Err(QueryError::Invalid(format!(
-                "the result has more than {DEFAULT_MAX_SERIES} series: narrow the filter, append `| topk(10)`, or set \
-                 maxSeries to get the largest ones"
-            )));
-        }
+    fn status(&self) -> (PartialStatus, String) {
         let caveats = self.context.caveats();
         if self.is_truncated {
             caveats.add(
@@ -175,13 +166,15 @@ impl MetricsQueryResult {
             .list()
             .into_iter()
             .filter(|caveat| caveat.reason != CaveatReason::Sampled);
-        let message = Vec::from_iter(unexpected.map(|caveat| caveat.message)).join("; ");
-        Ok((status, message))
+        (
+            status,
+            Vec::from_iter(unexpected.map(|caveat| caveat.message)).join("; "),
+        )
     }
 
     /// Builds the response to a range query, with one value per interval.
     pub(super) fn into_range_response(self) -> Result<QueryRangeResponse, QueryError> {
-        let (status, message) = self.status()?;
+        let (status, message) = self.status();
         let mut series = Vec::with_capacity(self.series.len());
         for input in self.series {
             maybe_yield()?;
@@ -199,7 +192,7 @@ impl MetricsQueryResult {
 
     /// Builds the response to an instant query, with one value for the whole time range.
     pub(super) fn into_instant_response(self) -> Result<QueryInstantResponse, QueryError> {
-        let (status, message) = self.status()?;
+        let (status, message) = self.status();
         let mut series = Vec::with_capacity(self.series.len());
         for input in self.series {
             maybe_yield()?;

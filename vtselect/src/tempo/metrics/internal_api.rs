@@ -51,7 +51,6 @@ pub(crate) async fn query_series(
             metrics,
             intervals,
             max_series,
-            has_series_limit: true,
             max_exemplars: 0,
             max_attributes: max_attributes_from_hints(&query.hints)?,
             extrapolates: boolean_hint(&query.hints, "extrapolate")?,

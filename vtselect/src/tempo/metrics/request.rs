@@ -8,7 +8,7 @@ use common_plan::query::scalar::parse_rfc3339_url_param;
 use vtselect_traceql::ast::{MetricsExpr, MetricsFunction, TraceQlBody, TraceQlHint, TraceQlLiteral};
 
 /// Default maximum number of series.
-pub(super) const DEFAULT_MAX_SERIES: usize = 1_000;
+const DEFAULT_MAX_SERIES: usize = 1_000;
 /// Default and maximum number of exemplars.
 const MAX_EXEMPLARS: usize = 100;
 
@@ -43,8 +43,6 @@ pub(super) struct TempoMetricsRequest {
     pub(super) intervals: MetricsIntervals,
     /// Maximum number of series to return.
     pub(super) max_series: usize,
-    /// True if the caller has chosen `max_series`, and so expects that series are left out.
-    pub(super) has_series_limit: bool,
     /// Maximum number of exemplars to return. 0 disables them.
     pub(super) max_exemplars: usize,
     /// Maximum number of attributes that `compare()` returns.
@@ -96,7 +94,6 @@ impl TempoMetricsRequest {
             metrics,
             intervals,
             max_series: limit_param("maxSeries", DEFAULT_MAX_SERIES)?,
-            has_series_limit: limit_param("maxSeries", 0)? > 0,
             max_exemplars,
             max_attributes: max_attributes_from_hints(&query.hints)?,
             extrapolates: boolean_hint(&query.hints, "extrapolate")?,
