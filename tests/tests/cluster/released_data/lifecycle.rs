@@ -224,6 +224,8 @@ fn check_folder_is_owned(deployment: &Deployment, record: &LifecycleRecord) {
 
 /// Runs the checks that apply both to a data directory and to a restored snapshot.
 pub(super) fn check_state(deployment: &Deployment, record: &LifecycleRecord) {
+    // Until the partitions in the bucket are adopted, this fails, and traces have a warning.
+    eventually(|| try_query(deployment, 0, "/select/logsql/stats_query?query=*%7Cstats+count()"));
     compare(deployment, &record.responses).unwrap_or_else(|error| panic!("{error}"));
     wait_for_partition_states(deployment, record.today);
     check_tenant_retention(deployment, record.today);
