@@ -116,7 +116,7 @@ test('an archived trace shows its expiry date, and an erasure reports the copy',
   await dialog.getByLabel('type the number').fill('1');
   await page.keyboard.press('Enter');
   await dialog.getByText('Erased 1 trace').waitFor();
-  assert.match(await dialog.innerText(), /each of them: eu.*vtctl --addr/s);
+  assert.match(await dialog.innerText(), /The archive has 1 .*vtctl --addr.*Member eu .*vtctl --addr.* --ids=b{32} --yes/s);
   await browser.picture(page, 'federation-erased');
 });
 
