@@ -154,6 +154,8 @@ def viewing(scenario: Scenario, tally: Tally) -> Iterator[None]:
         run_concurrently(BROWSER_CONNECTIONS, len(requests), lambda index: scenario.query(tally, *requests[index]))
         return True
 
+    # An exception in the threads would be raised only at the end of the run.
+    refresh()
     with repeating(VIEWERS, refresh):
         yield
 
