@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Sends generated queries and vtctl commands to the previous release and to the current binaries: see tests/released/README.md. Building
-# the release takes minutes, so this runs only with TEST_LONG. Needs VT_BIN_DIR; arguments go to pytest.
+# Sends generated queries and vtctl commands to the previous release and to the current binaries, and runs that release on their data: see
+# tests/released/README.md. Building the release takes minutes, so this runs only with TEST_LONG. Needs VT_BIN_DIR; arguments go to pytest.
 set -euo pipefail
 [ -n "${TEST_LONG:-}" ] || exit 0
 cd "$(dirname "${BASH_SOURCE[0]}")"
@@ -19,4 +19,5 @@ scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 # SIGINT makes pytest run its teardown, which stops the servers.
 timeout --foreground --signal=INT --kill-after=30 1500 \
-  python3 -m pytest -p no:cacheprovider --basetemp="$scratch/pytest" -q -s -rsfE observability/test_previous_release.py "$@"
+  python3 -m pytest -p no:cacheprovider --basetemp="$scratch/pytest" -q -s -rsfE \
+  observability/test_previous_release.py observability/test_rollback.py "$@"

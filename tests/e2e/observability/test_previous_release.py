@@ -6,97 +6,23 @@ import os
 import pathlib
 import random
 import re
-import shlex
-import subprocess
 import time
 import tomllib
-import urllib.parse
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 import pytest
-from conftest import BINARIES, HOST, TIMEOUT_SECONDS, Node, bucket_in, free_ports, get
+from conftest import BINARIES
+from differential.deployment import PARAMETER_VALUE, Deployment
 from differential.forms import FORMS
 from differential.outcomes import Outcome, Row, differences, has_results, parse_output, parse_response
 from differential.selectors import SelectorGenerator, SeriesScope
-from differential.workload import MINUTES, START, generate_calls, to_otlp
+from differential.workload import MINUTES, START, generate_calls
 
 SEED = int(os.environ.get("PREVIOUS_RELEASE_SEED", "0"))
 REQUESTS_PER_API = int(os.environ.get("PREVIOUS_RELEASE_REQUESTS", "400"))
 GRAMMAR = tomllib.loads((pathlib.Path(__file__).parent / "differential/requests.toml").read_text())
 CALLS = generate_calls(random.Random(SEED))
-# TraceQL's `&&` does not separate parameters.
-PARAMETER_VALUE = re.compile(r"(?<==)(&&|[^&#])*")
-
-
-class Deployment:
-    """A vtsingle or a cluster of one release, with the workload."""
-
-    def __init__(self, topology: str, binaries: pathlib.Path, directory: pathlib.Path, cleanup: contextlib.ExitStack) -> None:
-        self.topology = topology
-        self.binaries = binaries
-        self.directory = directory
-        self.nodes: list[Node] = []
-        ports = sorted(free_ports(5))
-        # Responses count the blocks, and the two releases would reach the default interval at different requests.
-        storage_flags = ["--storage.flushInterval=1h", *bucket_in(directory)]
-
-        def start(program: str, *flags: str) -> Node:
-            node = Node(program, directory, ports[len(self.nodes)], *flags, binaries=binaries)
-            cleanup.callback(node.kill)
-            self.nodes.append(node)
-            return node
-
-        if topology == "single":
-            self.storage = [start("vtsingle", "--otlpGRPCListenAddr=", f"--storageDataPath={directory}/0", *storage_flags)]
-            self.insert = self.select = self.storage[0]
-        else:
-            peers = ",".join(f"{HOST}:{port}" for port in ports[:3])
-            flags = [
-                f"--cluster.peers={peers}",
-                "--replicationFactor=2",
-                f"--selectNode={HOST}:{ports[4]}",
-                *storage_flags,
-            ]
-            self.storage = [
-                start("vtstorage", f"--storageDataPath={directory}/{index}", f"--cluster.advertiseAddr={addr}", *flags)
-                for index, addr in enumerate(peers.split(","))
-            ]
-            self.insert = start("vtinsert", f"--storageNode={peers}", "--otlpGRPCListenAddr=")
-            self.select = start("vtselect", f"--storageNode={peers}")
-        for node in self.nodes:
-            node.wait_until_ready()
-        if topology == "cluster":
-            assert get(self.storage[0].addr, f"/cluster/in_sync?wait={TIMEOUT_SECONDS}s")[0] == 200
-        # Half of the spans are in blocks, and half in memory.
-        assert get(self.insert.addr, "/v1/traces", to_otlp(CALLS[::2]), "application/json")[0] == 200
-        self.flush()
-        assert get(self.insert.addr, "/v1/traces", to_otlp(CALLS[1::2]), "application/json")[0] == 200
-
-    def flush(self) -> None:
-        for node in self.storage:
-            assert get(node.addr, "/internal/force_flush", b"")[0] == 200
-
-    def send(self, request: str) -> Outcome:
-        if request.startswith("vtctl "):
-            return self.vtctl(shlex.split(request.replace("PEER", self.storage[-1].addr))[1:])
-        path = PARAMETER_VALUE.sub(lambda value: urllib.parse.quote(value[0]), request.replace("#browser", ""))
-        status, body = get(self.select.addr, f"/select/{path}", user_agent="Mozilla/5.0" if "#browser" in request else None)
-        assert status, (request, body)
-        return parse_response(request, status, body.decode())
-
-    def vtctl(self, arguments: list[str]) -> Outcome:
-        result = subprocess.run(
-            [self.binaries / "vtctl", f"--addr={self.storage[0].addr}", *arguments],
-            input="",
-            capture_output=True,
-            text=True,
-            env={"HOME": str(self.directory)},
-            timeout=TIMEOUT_SECONDS,
-        )
-        return parse_output(
-            result.returncode, *(text.replace(str(self.directory), "") for text in (result.stdout, result.stderr))
-        )
 
 
 @dataclass(frozen=True)
@@ -143,10 +69,17 @@ def corrupt(request: str, rng: random.Random) -> str:
 @pytest.fixture(scope="module", params=("single", "cluster"))
 def releases(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Deployment]]:
     with contextlib.ExitStack() as cleanup:
-        yield [
-            Deployment(request.param, binaries, tmp_path_factory.mktemp(request.param), cleanup)
-            for binaries in (pathlib.Path(os.environ["PREVIOUS_RELEASE_BIN_DIR"]), BINARIES)
-        ]
+        deployments = []
+        for binaries in (pathlib.Path(os.environ["PREVIOUS_RELEASE_BIN_DIR"]), BINARIES):
+            deployment = Deployment(request.param, tmp_path_factory.mktemp(request.param))
+            cleanup.callback(deployment.kill)
+            deployment.start(binaries)
+            # Half of the spans are in blocks, and half in memory.
+            deployment.write(CALLS[::2])
+            deployment.flush()
+            deployment.write(CALLS[1::2])
+            deployments.append(deployment)
+        yield deployments
 
 
 def assert_compatible(releases: list[Deployment], requests: list[str]) -> list[Outcome]:
