@@ -35,8 +35,8 @@ pub(super) fn write_uncovered(
         let members = uncovered.uncovered_members.join(", ");
         writeln!(
             out,
-            "This erasure does not change these federation members: {members}. If you erase by filter, finally count \
-             with that filter in each of them, which also searches its trash, its archive and its own members."
+            "This erasure does not change these federation members: {members}. If you erase by filter, end with a \
+             dry run of that filter in each of them, which also searches its trash, its archive and its own members."
         )?;
     }
     Ok(())

@@ -75,7 +75,7 @@ export function leftoverWarnings(counts, showsMemberCommands) {
   const members = (counts.uncovered_members ?? []).join(', ');
   const warnings = [
     ...(counts.search_warnings ?? []).map((warning) => toSentence(warning)),
-    members && `Other members are not changed: ${members}. If you erase by filter, finally count with it in each of them.`,
+    members && `Other members are not changed: ${members}. If you erase by filter, end with a dry run of that filter in each of them.`,
     snapshots && `Snapshots are not changed. These may still contain the spans: ${snapshots}.`,
     backups && `Backups are not changed, so erase again after you restore one of these: ${backups}.`,
     ...(counts.backup_warnings ?? []).map((warning) => toSentence(warning)),
