@@ -173,9 +173,26 @@ pub fn entries(engine: &Engine, family: &str) -> Vec<(Vec<u8>, Vec<u8>)> {
         .collect()
 }
 
+/// Waits until the dropped partitions and replaced blocks are deleted. One maintenance round may not suffice, because
+/// the store's low-priority threads hold views too.
+pub fn wait_for_purge(engine: &Engine) {
+    let blocks = &engine.inner.blocks;
+    let is_purged = || {
+        // Without the lock, a deletion that is still running would count as finished.
+        let _commit = blocks.lock_commit();
+        !blocks.has_retired_partitions() && blocks.retired_block_bytes().is_empty()
+    };
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !is_purged() {
+        assert!(Instant::now() < deadline, "retired data is never deleted");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
 /// Asserts that RocksDB matches the view exactly: it has only chunks and index entries of the view's blocks, only live
 /// partitions, and a WAL with the spans that are in heads.
 pub fn assert_consistent(engine: &Engine) {
+    wait_for_purge(engine);
     let view = engine.stored_view();
     let meta = entries(engine, families::META).into_iter().filter(|(key, _)| {
         ![b'm', keys::QUERY_CPU, keys::ADJACENCY].contains(&key[0]) && *key != keys::summaries_marker()

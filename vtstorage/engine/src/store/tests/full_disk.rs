@@ -250,6 +250,7 @@ async fn partition_dropped_on_a_full_disk_stays_dropped() {
     drop(view);
     // There may be no space to record the drop.
     let _ = engine.inner.blocks.purge();
+    wait_for_purge(&engine);
     assert_eq!(
         engine.inner.rocks.partition_families().len(),
         2,
@@ -289,6 +290,7 @@ async fn expired_partitions_are_deleted_on_a_full_disk() {
         now.fetch_add(NANOS_PER_DAY, Ordering::SeqCst);
         engine.maintain().await.unwrap();
     }
+    wait_for_purge(&engine);
     let days = || engine.view().partitions().map(|p| p.day).collect::<Vec<_>>();
     assert_eq!(
         (days(), engine.inner.rocks.partition_families().len()),

@@ -59,6 +59,7 @@ async fn creating_and_dropping_partitions_writes_no_options_file() {
     engine.inner.rocks.defer_index_compactions(TODAY);
     engine.set_retention(9 * 86_400).await.unwrap();
     engine.maintain().await.unwrap();
+    wait_for_purge(&engine);
     assert_eq!(engine.inner.rocks.partition_families().len(), 2 * 10);
     assert_eq!(options_files(&engine), at_start);
 
@@ -91,6 +92,7 @@ async fn partitions_expire_after_the_retention_period() {
     assert_eq!(engine.inner.rocks.partition_families().len(), 10);
     drop(old_view);
     engine.maintain().await.unwrap();
+    wait_for_purge(&engine);
     assert_eq!(engine.inner.rocks.partition_families().len(), 6);
     assert_consistent(&engine);
     drop(engine);
