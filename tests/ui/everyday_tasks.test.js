@@ -100,8 +100,8 @@ before(async () => {
 });
 after(() => browser.close(server));
 
-/** @param {string} path */
-const visit = (path) => browser.page(`${server.url}/ui/${path}`);
+/** @param {string} path @param {import('./support/browser.js').PageOptions} [options] */
+const visit = (path, options) => browser.page(`${server.url}/ui/${path}`, options);
 /** @param {import('playwright-core').Page} page @param {string} name */
 const click = (page, name) => page.getByRole('button', { name, exact: true }).click();
 
@@ -212,13 +212,14 @@ test('a database whose spans name it as their peer does not call itself', async 
 });
 
 test('a refresh shows late spans, also in a fixed time range', async () => {
-  const page = await visit(`?q=name:=job&from=${NOW - 5 * MINUTE}&to=${NOW}`);
+  const page = await visit(`?q=name:=job&from=${NOW - 5 * MINUTE}&to=${NOW}`, { clock: true });
   await page.getByRole('heading', { name: '1 request' }).waitFor();
   await send(server.url, [singleSpan(52, {})]);
   await click(page, 'Refresh');
   await page.getByRole('heading', { name: '2 requests' }).waitFor();
   await send(server.url, [singleSpan(53, {})]);
-  await page.clock.install();
+  // The automatic refresh skips its turn while a panel is loading.
+  await waitUntilStable(page);
   await click(page, 'Automatic refresh: off');
   await click(page, 'Every 10s');
   await page.clock.fastForward(10_000);

@@ -42,11 +42,10 @@ test('a full quota is shown to its tenant and on the Status page until it is rai
     await setTimeout(200);
   }
 
-  const page = await browser.page(`${server.url}/ui/status`);
+  const page = await browser.page(`${server.url}/ui/status`, { clock: true });
   await page.getByText('Tenant 1:0 has used up its storage quota of 1kB', { exact: false }).waitFor();
   await page.getByText('stored bytes: 1 request').waitFor();
 
-  await page.clock.install();
   await page.goto(`${server.url}/ui/services?tenant=1:0`);
   const banner = page.getByRole('status').filter({ hasText: 'storage quota of 1.00 kB. New spans are rejected' });
   await banner.getByRole('link', { name: 'Show storage usage' }).click();

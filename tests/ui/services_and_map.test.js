@@ -166,9 +166,7 @@ test('each service has its own color, which is the same on every page', async ()
 });
 
 test('Status shows no ingestion rate until it has measured one', async () => {
-  const page = await visit('live');
-  await page.clock.install();
-  await page.goto(`${server.url}/ui/status`);
+  const page = await visit('status', { clock: true });
   await page.getByText('measuring …').waitFor();
   await page.clock.fastForward(10_000);
   await page.getByText('0 spans per second').waitFor();

@@ -17,8 +17,8 @@ import { chromium } from 'playwright-core';
 /** @typedef {import('playwright-core').Page} Page */
 /** @typedef {import('playwright-core').BrowserContextOptions} Options */
 /**
- * @typedef {{ width?: number, theme?: 'light' | 'dark', mayFail?: boolean, context?: Options }} PageOptions
- *   `mayFail`: requests of the page may be rejected
+ * @typedef {{ width?: number, theme?: 'light' | 'dark', mayFail?: boolean, clock?: boolean, context?: Options }} PageOptions
+ *   `mayFail`: requests of the page may be rejected. `clock`: the test can control the time with `page.clock`
  */
 
 /** Timeout for awaited conditions. Only a slow machine with a debug build needs this long. */
@@ -57,7 +57,7 @@ export async function openBrowser() {
      * @param {PageOptions} [wanted]
      * @returns {Promise<Page>} Once it is loaded
      */
-    async page(path = '', { width = 1440, theme = 'light', mayFail = false, context = {} } = {}) {
+    async page(path = '', { width = 1440, theme = 'light', mayFail = false, clock = false, context = {} } = {}) {
       const browserContext = await chromiumBrowser.newContext({
         viewport: { width, height: 900 },
         colorScheme: theme,
@@ -75,6 +75,8 @@ export async function openBrowser() {
         if (message.type() === 'error' && !(mayFail && isFailedRequest)) faults.push(`${message.text()} (${message.location().url})`);
       });
       opened.push({ page, faults });
+      // Installed before the page loads, because the fake clock cannot cancel timers that the real one has started.
+      if (clock) await page.clock.install();
       await page.goto(path.startsWith('http') ? path : `${server}/ui/${path}`);
       return page;
     },
