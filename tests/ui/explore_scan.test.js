@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { openBrowser } from './support/browser.js';
+import { openBrowser, waitUntilStable } from './support/browser.js';
 import { send } from './support/otlp.js';
 import { startServer } from './support/server.js';
 
@@ -155,6 +155,20 @@ test('a failed search names the covered range, and reports no match only for the
   await page.route(SEARCHES, (route) => route.continue());
   await page.getByRole('button', { name: 'Try again' }).click();
   await page.getByText('No spans found').waitFor();
+  await page.close();
+});
+
+test('the automatic refresh continues after a failed search', async () => {
+  const { page, open } = await openSearch({ q: 'name:=pay', refresh: '10s' }, (route) => route.abort());
+  // Applies to the page that `open` loads.
+  await page.clock.install();
+  await open();
+  await waitForStatus(page, /^The search failed/);
+  await waitUntilStable(page);
+  await page.route(SEARCHES, (route) => route.continue());
+  await page.clock.fastForward(10_000);
+  await page.locator('.traces a.whole').nth(49).waitFor();
+  assert.deepEqual(await listedIds(page), await expectedIds({ q: 'name:=pay' }, 50));
   await page.close();
 });
 

@@ -127,9 +127,11 @@ export class ScanPanel {
     this.draw(this.body, this);
     if (this.body.parentNode !== this.element) setChildren(this.element, this.#status, this.#note, this.body, this.#footer);
     this.#status.hidden = !this.isSlow && this.#state === 'done';
-    this.#toggle.hidden = this.#state === 'done' || this.#state === 'failed';
+    const hasEnded = this.#state === 'done' || this.#state === 'failed';
+    this.#toggle.hidden = hasEnded;
     this.#toggle.textContent = this.#state === 'running' ? 'Stop' : 'Continue';
-    this.#bar.hidden = this.#state === 'done';
+    // The automatic refresh waits while the bar is visible.
+    this.#bar.hidden = hasEnded;
     this.#bar.value = coveredFraction(scan);
     const text = describe(scan, this.#state);
     if (this.#text.textContent !== text) this.#text.textContent = text;
