@@ -1,9 +1,9 @@
-# Jaeger 2.6 or later as a collector in front of vt, for applications that can only send to Jaeger:
+# Jaeger 2.7 or later as a collector in front of vt, for applications that can only send to Jaeger:
 #
 #     VT_SELECT=vt.example:10428 VT_INSERT=vt.example:10428 jaeger --config deploy/jaeger/collector.yaml
 #
 # vt also accepts these protocols directly. Set both variables to the address of vtsingle, or in a cluster to vtselect (port 10471)
-# and vtinsert (port 10481).
+# and vtinsert (port 10481). vtsingle also listens on port 4317: on the same host, start it with --otlpGRPCListenAddr= to free that.
 service:
   extensions: [jaeger_storage]
   pipelines:
@@ -18,11 +18,16 @@ extensions:
           writer:
             endpoint: "${env:VT_INSERT}"
             tls: { insecure: true }
-            # Credentials and tenant. They must be set here: headers next to `writer` apply to reads only.
-            # headers: { authorization: "Bearer ${env:VT_TOKEN}", AccountID: "1" }
+            # Credentials. To choose a tenant, add a header such as AccountID: "1". Headers next to `writer` apply to reads only.
+            # headers: { authorization: "Bearer ${env:VT_TOKEN}" }
 receivers:
   otlp: { protocols: { grpc: { endpoint: "0.0.0.0:4317" }, http: { endpoint: "0.0.0.0:4318" } } }
   jaeger: { protocols: { grpc: { endpoint: "0.0.0.0:14250" }, thrift_http: { endpoint: "0.0.0.0:14268" } } }
   zipkin: { endpoint: "0.0.0.0:9411" }
 processors: { batch: }
-exporters: { jaeger_storage_exporter: { trace_storage: vt } }
+exporters:
+  jaeger_storage_exporter:
+    trace_storage: vt
+    # Without retries, Jaeger drops the spans that it acknowledges while vt restarts. It also retries permanent errors, and later batches
+    # wait meanwhile, so the time is limited. With Jaeger 2.6, which cannot retry, remove this setting.
+    retry_on_failure: { enabled: true, max_elapsed_time: 1m }

@@ -19,8 +19,8 @@ extensions:
         grpc:
           endpoint: "${env:VT_SELECT}"
           tls: { insecure: true }
-          # Credentials and tenant:
-          # headers: { authorization: "Bearer ${env:VT_TOKEN}", AccountID: "1" }
+          # Credentials. To choose a tenant, add a header such as AccountID: "1".
+          # headers: { authorization: "Bearer ${env:VT_TOKEN}" }
     # For the Monitor tab
     metric_backends:
       vt_metrics:
