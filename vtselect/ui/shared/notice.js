@@ -116,7 +116,7 @@ export function errorNotice(error, retry) {
   const text = make('p', { class: 'reason' }, toSentence(error.message));
   switch (error.status) {
     case 0:
-      return notice('No connection to the server', make('p', {}, 'The data already shown remains usable.'), button('Try again', retry));
+      return notice('No connection to the server', make('p', {}, 'Any data still shown may be out of date.'), button('Try again', retry));
     case 400:
       return notice('Invalid query', make('p', { class: 'server' }, error.message));
     case 401:
