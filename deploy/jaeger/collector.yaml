@@ -3,7 +3,9 @@
 #     VT_SELECT=vt.example:10428 VT_INSERT=vt.example:10428 jaeger --config deploy/jaeger/collector.yaml
 #
 # vt also accepts these protocols directly. Set both variables to the address of vtsingle, or in a cluster to vtselect (port 10471)
-# and vtinsert (port 10481). vtsingle also listens on port 4317: on the same host, start it with --otlpGRPCListenAddr= to free that.
+# and vtinsert (port 10481).
+#
+# This collector and vtsingle both listen on port 4317. To run them on one host, start vtsingle with an empty --otlpGRPCListenAddr=.
 service:
   extensions: [jaeger_storage]
   pipelines:
@@ -28,6 +30,7 @@ processors: { batch: }
 exporters:
   jaeger_storage_exporter:
     trace_storage: vt
-    # Without retries, Jaeger drops the spans that it acknowledges while vt restarts. It also retries permanent errors, and later batches
-    # wait meanwhile, so the time is limited. With Jaeger 2.6, which cannot retry, remove this setting.
+    # Jaeger acknowledges spans before it exports them, so it must retry while vt restarts. It drops a batch after max_elapsed_time, so a
+    # longer outage loses spans. The limit is needed because Jaeger also retries permanent errors, which blocks later batches.
+    # Jaeger 2.6 does not know this setting: remove it for that version.
     retry_on_failure: { enabled: true, max_elapsed_time: 1m }
