@@ -7,7 +7,7 @@
 name: vt
 
 x-storage: &storage
-  image: &image vt/vt:0.7.0
+  image: &image vt/vt:0.8.0
   # Built locally, because anyone could own this name on Docker Hub.
   pull_policy: never
   restart: unless-stopped

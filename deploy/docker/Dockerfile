@@ -1,5 +1,5 @@
 # syntax=docker/dockerfile:1
-# One image with all binaries, for amd64 and arm64: docker build -f deploy/docker/Dockerfile -t vt/vt:0.7.0 .
+# One image with all binaries, for amd64 and arm64: docker build -f deploy/docker/Dockerfile -t vt/vt:0.8.0 .
 # `make release` builds a smaller one without Docker (scripts/release/image.py): keep the two in sync.
 # RocksDB and cargo's outputs stay in the builder's cache, so that a rebuild compiles only what changed.
 FROM rust:1.95.0-bookworm AS build

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   maxUnavailable: 1
   selector:
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   maxUnavailable: 1
   selector:
@@ -52,8 +52,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   maxUnavailable: 1
   selector:
@@ -71,8 +71,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
   name: traces-vt-cluster
   namespace: tracing
 automountServiceAccountToken: false
@@ -88,8 +88,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
   annotations:
     argocd.argoproj.io/hook: PreSync
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
@@ -108,8 +108,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 data:
   bootstrapExpect: "3"
 ---
@@ -124,8 +124,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
   annotations:
     argocd.argoproj.io/hook: PreSync
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
@@ -148,8 +148,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 rules:
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [traces-vt-cluster-vtstorage], verbs: [get]}
   - {apiGroups: [""], resources: [namespaces], resourceNames: ["tracing"], verbs: [get]}
@@ -165,8 +165,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
   annotations:
     argocd.argoproj.io/hook: PreSync
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
@@ -186,8 +186,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: traces-vt-cluster-vtstorage}
 subjects:
   - {kind: ServiceAccount, name: traces-vt-cluster, namespace: tracing}
@@ -203,8 +203,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   type: ClusterIP
   selector:
@@ -227,8 +227,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   type: ClusterIP
   selector:
@@ -249,8 +249,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   clusterIP: None
   # Nodes must find each other even while they are not ready.
@@ -273,8 +273,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   replicas: 2
   strategy:
@@ -295,8 +295,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: vt-cluster-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: vt-cluster-0.8.0
     spec:
       serviceAccountName: traces-vt-cluster
       automountServiceAccountToken: false
@@ -338,7 +338,7 @@ spec:
             - {name: http, containerPort: 10481}
             - {name: otlpgrpc-tcp, containerPort: 4317}
             - {name: otlphttp-tcp, containerPort: 4318}
-          image: vt/vt:0.7.0
+          image: vt/vt:0.8.0
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
@@ -384,8 +384,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   replicas: 2
   strategy:
@@ -406,8 +406,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: vt-cluster-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: vt-cluster-0.8.0
     spec:
       serviceAccountName: traces-vt-cluster
       automountServiceAccountToken: false
@@ -446,7 +446,7 @@ spec:
             - "--storageNode=traces-vt-cluster-vtstorage.tracing.svc.cluster.local:10491"
           ports:
             - {name: http, containerPort: 10471}
-          image: vt/vt:0.7.0
+          image: vt/vt:0.8.0
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
@@ -492,8 +492,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   replicas: 3
   serviceName: traces-vt-cluster-vtstorage
@@ -514,8 +514,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: vt-cluster-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: vt-cluster-0.8.0
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
     spec:
@@ -589,14 +589,14 @@ spec:
             - name: BOOTSTRAP_EXPECT
               valueFrom: {configMapKeyRef: {name: traces-vt-cluster-vtstorage, key: bootstrapExpect}}
             - name: VT_cluster_secretOptional
-              valueFrom: {secretKeyRef: {name: traces-vt-cluster-cluster, key: optional-0.7.0, optional: true}}
+              valueFrom: {secretKeyRef: {name: traces-vt-cluster-cluster, key: optional-0.8.0, optional: true}}
             - name: VTCTL_ADDR
               value: 127.0.0.1:10491
             - name: VTCTL_CLUSTER_SECRETFILE
               value: /etc/vt/cluster/secret
           ports:
             - {name: http, containerPort: 10491}
-          image: vt/vt:0.7.0
+          image: vt/vt:0.8.0
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
@@ -769,15 +769,15 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: traces-vt-cluster-cluster-secret-b99381fd
+  name: traces-vt-cluster-cluster-secret-9b590545
   namespace: tracing
   labels:
     app.kubernetes.io/component: cluster
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
   annotations:
     argocd.argoproj.io/hook: PreSync
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
@@ -799,8 +799,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: vt-cluster-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: vt-cluster-0.8.0
     spec:
       restartPolicy: Never
       serviceAccountName: traces-vt-cluster-cluster-secret
@@ -884,8 +884,8 @@ spec:
             - "traces-vt-cluster-cluster"
             - "{\"annotations\":{\"argocd.argoproj.io/sync-options\":\"Prune=false\",\"helm.sh/resource-policy\":\"keep\",\"meta.helm.sh/release-name\":\"traces\",\"meta.helm.sh/release-namespace\":\"tracing\"},\"labels\":{\"app.kubernetes.io/managed-by\":\"Helm\"},\"name\":\"traces-vt-cluster-cluster\"}"
             - "/apis/apps/v1/namespaces/tracing/statefulsets/traces-vt-cluster-vtstorage"
-            - "optional-0.7.0"
-          image: vt/vt:0.7.0
+            - "optional-0.8.0"
+          image: vt/vt:0.8.0
           imagePullPolicy: Never
           # Shows the last output in `kubectl describe`.
           terminationMessagePolicy: FallbackToLogsOnError
@@ -912,8 +912,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
   name: traces-vt-cluster-vtstorage-test
   namespace: tracing
 spec:
@@ -948,7 +948,7 @@ spec:
         - "/cluster/in_sync?wait=60s&allow_rebalancing=true"
         - "--addr=traces-vt-cluster-vtstorage.tracing.svc.cluster.local:10491"
         - "--cluster.secretFile=/etc/vt/cluster/secret"
-      image: vt/vt:0.7.0
+      image: vt/vt:0.8.0
       imagePullPolicy: Never
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
@@ -984,8 +984,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
   name: traces-vt-cluster-vtinsert-test
   namespace: tracing
 spec:
@@ -1019,7 +1019,7 @@ spec:
         - "/-/ready"
         - "--addr=traces-vt-cluster-vtinsert.tracing.svc.cluster.local:10481"
         - "--cluster.secretFile=/etc/vt/cluster/secret"
-      image: vt/vt:0.7.0
+      image: vt/vt:0.8.0
       imagePullPolicy: Never
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
@@ -1055,8 +1055,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
   name: traces-vt-cluster-vtselect-test
   namespace: tracing
 spec:
@@ -1090,7 +1090,7 @@ spec:
         - "/select/jaeger/api/services"
         - "--addr=traces-vt-cluster-vtselect.tracing.svc.cluster.local:10471"
         - "--cluster.secretFile=/etc/vt/cluster/secret"
-      image: vt/vt:0.7.0
+      image: vt/vt:0.8.0
       imagePullPolicy: Never
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
@@ -1125,8 +1125,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
   annotations:
     argocd.argoproj.io/hook: PreSync
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
@@ -1150,8 +1150,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: vt-cluster-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: vt-cluster-0.8.0
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
@@ -1331,7 +1331,7 @@ spec:
             - "3"
             - "0"
             - "true"
-          image: vt/vt:0.7.0
+          image: vt/vt:0.8.0
           imagePullPolicy: Never
           # Shows the last output in `kubectl describe`.
           terminationMessagePolicy: FallbackToLogsOnError

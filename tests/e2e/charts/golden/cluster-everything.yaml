@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -41,8 +41,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -74,8 +74,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -101,8 +101,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -125,8 +125,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -149,8 +149,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -174,8 +174,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   name: traces-vt-cluster
   namespace: tracing
@@ -199,8 +199,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -219,8 +219,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -239,8 +239,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -259,8 +259,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -286,8 +286,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -311,8 +311,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -338,8 +338,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -363,8 +363,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: vt-cluster-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: vt-cluster-0.8.0
         team: tracing
       annotations:
         owner: tracing
@@ -411,7 +411,7 @@ spec:
             - {name: http, containerPort: 10481}
             - {name: otlpgrpc-tcp, containerPort: 4317}
             - {name: otlphttp-tcp, containerPort: 4318}
-          image: registry.example/vt/vt:0.7.0
+          image: registry.example/vt/vt:0.8.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -459,8 +459,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -484,8 +484,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: vt-cluster-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: vt-cluster-0.8.0
         team: tracing
       annotations:
         owner: tracing
@@ -539,7 +539,7 @@ spec:
             - "--storageNode=traces-vt-cluster-vtstorage.tracing.svc.cluster.local:10491"
           ports:
             - {name: http, containerPort: 10471}
-          image: registry.example/vt/vt:0.7.0
+          image: registry.example/vt/vt:0.8.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -585,8 +585,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -616,8 +616,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -644,8 +644,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     owner: tracing
@@ -669,8 +669,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: vt-cluster-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: vt-cluster-0.8.0
         team: tracing
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -762,7 +762,7 @@ spec:
               value: /etc/vt/cluster/secret
           ports:
             - {name: http, containerPort: 10491}
-          image: registry.example/vt/vt:0.7.0
+          image: registry.example/vt/vt:0.8.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -949,8 +949,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     nginx.ingress.kubernetes.io/proxy-body-size: 64m
@@ -985,8 +985,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     nginx.ingress.kubernetes.io/proxy-body-size: 64m
@@ -1021,8 +1021,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     release: prometheus
     team: tracing
   name: traces-vt-cluster-vtselect
@@ -1053,8 +1053,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   name: traces-vt-cluster-vtinsert
   namespace: tracing
@@ -1084,8 +1084,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   name: traces-vt-cluster-vtstorage
   namespace: tracing
@@ -1117,8 +1117,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   name: traces-vt-cluster-vtstorage-test
   namespace: tracing
@@ -1161,7 +1161,7 @@ spec:
         - "/cluster/in_sync?wait=60s&allow_rebalancing=true"
         - "--addr=traces-vt-cluster-vtstorage.tracing.svc.cluster.local:10491"
         - "--cluster.secretFile=/etc/vt/cluster/secret"
-      image: registry.example/vt/vt:0.7.0
+      image: registry.example/vt/vt:0.8.0
       imagePullPolicy: IfNotPresent
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
@@ -1198,8 +1198,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   name: traces-vt-cluster-vtselect-test
   namespace: tracing
@@ -1236,7 +1236,7 @@ spec:
         - "/select/jaeger/api/services"
         - "--addr=traces-vt-cluster-vtselect.tracing.svc.cluster.local:10471"
         - "--cluster.secretFile=/etc/vt/cluster/secret"
-      image: registry.example/vt/vt:0.7.0
+      image: registry.example/vt/vt:0.8.0
       imagePullPolicy: IfNotPresent
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
@@ -1271,8 +1271,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
     team: tracing
   annotations:
     argocd.argoproj.io/hook: PreSync
@@ -1298,8 +1298,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: vt-cluster-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: vt-cluster-0.8.0
         team: tracing
     spec:
       restartPolicy: Never
@@ -1487,7 +1487,7 @@ spec:
             - "5"
             - "0"
             - "true"
-          image: registry.example/vt/vt:0.7.0
+          image: registry.example/vt/vt:0.8.0
           imagePullPolicy: IfNotPresent
           # Shows the last output in `kubectl describe`.
           terminationMessagePolicy: FallbackToLogsOnError

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   maxUnavailable: 1
   selector:
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   maxUnavailable: 1
   selector:
@@ -52,8 +52,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   maxUnavailable: 1
   selector:
@@ -71,8 +71,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
   name: traces-vt-cluster
   namespace: tracing
 automountServiceAccountToken: false
@@ -89,8 +89,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 data:
   bootstrapExpect: "3"
 ---
@@ -106,8 +106,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 rules:
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [traces-vt-cluster-vtstorage], verbs: [get]}
   - {apiGroups: [""], resources: [namespaces], resourceNames: ["tracing"], verbs: [get]}
@@ -123,8 +123,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: traces-vt-cluster-vtstorage}
 subjects:
   - {kind: ServiceAccount, name: traces-vt-cluster, namespace: tracing}
@@ -140,8 +140,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   type: ClusterIP
   selector:
@@ -164,8 +164,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   type: ClusterIP
   selector:
@@ -186,8 +186,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   clusterIP: None
   # Nodes must find each other even while they are not ready.
@@ -210,8 +210,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   replicas: 2
   strategy:
@@ -232,8 +232,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: vt-cluster-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: vt-cluster-0.8.0
     spec:
       serviceAccountName: traces-vt-cluster
       automountServiceAccountToken: false
@@ -289,7 +289,7 @@ spec:
             - {name: http, containerPort: 10481}
             - {name: otlpgrpc-tcp, containerPort: 4317}
             - {name: otlphttp-tcp, containerPort: 4318}
-          image: vt/vt:0.7.0
+          image: vt/vt:0.8.0
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
@@ -344,8 +344,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   replicas: 2
   strategy:
@@ -366,8 +366,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: vt-cluster-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: vt-cluster-0.8.0
     spec:
       serviceAccountName: traces-vt-cluster
       automountServiceAccountToken: false
@@ -420,7 +420,7 @@ spec:
             - "--tlsKeyFile=/etc/vt/tls/tls.key"
           ports:
             - {name: http, containerPort: 10471}
-          image: vt/vt:0.7.0
+          image: vt/vt:0.8.0
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
@@ -475,8 +475,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
 spec:
   replicas: 3
   serviceName: traces-vt-cluster-vtstorage
@@ -497,8 +497,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: vt-cluster-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: vt-cluster-0.8.0
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
     spec:
@@ -598,7 +598,7 @@ spec:
               value: /etc/vt/tls/ca.crt
           ports:
             - {name: http, containerPort: 10491}
-          image: vt/vt:0.7.0
+          image: vt/vt:0.8.0
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
@@ -790,8 +790,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
   name: traces-vt-cluster-vtinsert
   namespace: tracing
 spec:
@@ -825,8 +825,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
   name: traces-vt-cluster-vtstorage
   namespace: tracing
 spec:
@@ -863,8 +863,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
   name: traces-vt-cluster-vtstorage-test
   namespace: tracing
 spec:
@@ -900,7 +900,7 @@ spec:
         - "--addr=traces-vt-cluster-vtstorage.tracing.svc.cluster.local:10491"
         - "--bearerTokenFile=/etc/vt/operator/token"
         - "--tlsCAFile=/etc/vt/tls/ca.crt"
-      image: vt/vt:0.7.0
+      image: vt/vt:0.8.0
       imagePullPolicy: Never
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
@@ -943,8 +943,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
   name: traces-vt-cluster-vtinsert-test
   namespace: tracing
 spec:
@@ -978,7 +978,7 @@ spec:
         - "/-/ready"
         - "--addr=traces-vt-cluster-vtinsert.tracing.svc.cluster.local:10481"
         - "--tlsCAFile=/etc/vt/tls/ca.crt"
-      image: vt/vt:0.7.0
+      image: vt/vt:0.8.0
       imagePullPolicy: Never
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
@@ -1014,8 +1014,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
   name: traces-vt-cluster-vtselect-test
   namespace: tracing
 spec:
@@ -1049,7 +1049,7 @@ spec:
         - "/-/ready"
         - "--addr=traces-vt-cluster-vtselect.tracing.svc.cluster.local:10471"
         - "--tlsCAFile=/etc/vt/tls/ca.crt"
-      image: vt/vt:0.7.0
+      image: vt/vt:0.8.0
       imagePullPolicy: Never
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
@@ -1084,8 +1084,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-cluster
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-cluster-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
   annotations:
     argocd.argoproj.io/hook: PreSync
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
@@ -1109,8 +1109,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-cluster
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: vt-cluster-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: vt-cluster-0.8.0
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
@@ -1294,7 +1294,7 @@ spec:
             - "--tlsCertFile=/etc/vt/tls/tls.crt"
             - "--tlsKeyFile=/etc/vt/tls/tls.key"
             - "--bearerTokenFile=/etc/vt/operator/token"
-          image: vt/vt:0.7.0
+          image: vt/vt:0.8.0
           imagePullPolicy: Never
           # Shows the last output in `kubectl describe`.
           terminationMessagePolicy: FallbackToLogsOnError

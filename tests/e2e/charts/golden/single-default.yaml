@@ -8,8 +8,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-single
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-single-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-single-0.8.0
   name: traces-vt-single
   namespace: tracing
 automountServiceAccountToken: false
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-single
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-single-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-single-0.8.0
 spec:
   type: ClusterIP
   selector:
@@ -49,8 +49,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-single
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-single-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-single-0.8.0
 spec:
   replicas: 1
   serviceName: traces-vt-single-server
@@ -68,8 +68,8 @@ spec:
         app.kubernetes.io/instance: traces
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: vt-single
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: vt-single-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: vt-single-0.8.0
     spec:
       serviceAccountName: traces-vt-single
       automountServiceAccountToken: false
@@ -101,7 +101,7 @@ spec:
             - {name: http, containerPort: 10428}
             - {name: otlpgrpc-tcp, containerPort: 4317}
             - {name: otlphttp-tcp, containerPort: 4318}
-          image: vt/vt:0.7.0
+          image: vt/vt:0.8.0
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
@@ -146,8 +146,8 @@ metadata:
     app.kubernetes.io/instance: traces
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: vt-single
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: vt-single-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-single-0.8.0
   name: traces-vt-single-server-test
   namespace: tracing
 spec:
@@ -181,7 +181,7 @@ spec:
         - "get"
         - "/select/jaeger/api/services"
         - "--addr=traces-vt-single-server.tracing.svc.cluster.local:10428"
-      image: vt/vt:0.7.0
+      image: vt/vt:0.8.0
       imagePullPolicy: Never
       # Shows the last output in `kubectl describe`.
       terminationMessagePolicy: FallbackToLogsOnError
