@@ -77,9 +77,12 @@ services:
     image: otel/opentelemetry-collector-contrib:0.154.0
     restart: unless-stopped
     command: [--config=/etc/otelcol/gateway.yaml]
-    environment: {VT_ENDPOINT: "vtinsert:4317"}
+    environment: {VT_ENDPOINT: "vtinsert:4317", VT_QUEUE_DIR: /queue}
+    # A new volume belongs to root, so the image's own user could not write the queue.
+    user: "0"
+    cap_drop: [ALL]
     ports: ["4317:4317", "4318:4318"]
-    volumes: ["../otel-collector/gateway.yaml:/etc/otelcol/gateway.yaml:ro"]
+    volumes: ["../otel-collector/gateway.yaml:/etc/otelcol/gateway.yaml:ro", "collector-queue:/queue"]
     depends_on: [vtinsert]
   prometheus:
     image: prom/prometheus:v3.7.3
@@ -117,4 +120,5 @@ volumes:
   storage-1:
   storage-2:
   storage-3:
+  collector-queue:
   prometheus:

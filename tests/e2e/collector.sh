@@ -8,8 +8,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")"
 # shellcheck source=tests/e2e/support/skip.sh
 . support/skip.sh
 
-if ! python3 -c 'import pytest' 2>/dev/null || ! ../../scripts/setup.sh collector; then
-  skip 'all tests' 'needs pytest (PyPI), and the Collector, which scripts/setup.sh builds with Go 1.26 or later'
+if ! python3 -c 'import pytest, yaml' 2>/dev/null || ! ../../scripts/setup.sh collector; then
+  skip 'all tests' 'needs pytest and PyYAML (PyPI), and the Collector, which scripts/setup.sh builds with Go 1.26 or later'
   exit 0
 fi
 

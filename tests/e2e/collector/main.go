@@ -12,7 +12,6 @@ import (
 	"go.opentelemetry.io/collector/confmap/provider/fileprovider"
 	"go.opentelemetry.io/collector/exporter/otlpexporter"
 	"go.opentelemetry.io/collector/otelcol"
-	"go.opentelemetry.io/collector/processor/batchprocessor"
 	"go.opentelemetry.io/collector/processor/memorylimiterprocessor"
 	"go.opentelemetry.io/collector/receiver/otlpreceiver"
 	"go.opentelemetry.io/collector/service/telemetry"
@@ -40,7 +39,7 @@ func logOnlyTelemetry() telemetry.Factory {
 func components() (otelcol.Factories, error) {
 	return otelcol.Factories{
 		Receivers:  factoryMap(otlpreceiver.NewFactory()),
-		Processors: factoryMap(batchprocessor.NewFactory(), memorylimiterprocessor.NewFactory()),
+		Processors: factoryMap(memorylimiterprocessor.NewFactory()),
 		Exporters:  factoryMap(otlpexporter.NewFactory()),
 		Extensions: factoryMap(filestorage.NewFactory()),
 		Telemetry:  logOnlyTelemetry(),

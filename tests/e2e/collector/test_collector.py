@@ -1,4 +1,4 @@
-"""A real OpenTelemetry Collector exports to vt during overload, across crashes, and with the wrong TLS setting."""
+"""A real OpenTelemetry Collector exports to vt during overload, across crashes and outages, and with the wrong TLS setting."""
 
 import collections
 import concurrent.futures
@@ -15,9 +15,13 @@ import threading
 import urllib.parse
 
 import pytest
+import yaml
 from observability.conftest import HOST, TIMEOUT_SECONDS, Node, free_ports, get, spans, until
 
-CONFIGURATIONS = pathlib.Path(__file__).parents[3] / "deploy" / "otel-collector"
+ROOT = pathlib.Path(__file__).parents[3]
+GATEWAY = "deploy/otel-collector/gateway.yaml"
+AGENT = "deploy/otel-collector/agent.yaml"
+MANUAL = "docs/ingest/sending.md"
 SPANS_PER_REQUEST = 10
 
 
@@ -42,6 +46,20 @@ class Collector:
         with self.log.open("w") as log:
             self.process = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stderr=log)
         wait_for_log(self, "Everything is ready")
+
+    def start_shipped(self, name):
+        """Runs a file of the repository, or the example on a page of the manual."""
+        text = (ROOT / name).read_text()
+        if name.endswith(".md"):
+            text = re.search(r"```yaml\n(.*?)```", text, re.DOTALL)[1]
+            text = text.replace("vt.example:4317", self.vt_endpoint).replace("/var/lib/otelcol", str(self.directory))
+        config = yaml.safe_load(text)
+        # This build omits the processor, because it links several cloud SDKs.
+        if config.get("processors", {}).pop("resourcedetection", None):
+            config["service"]["pipelines"]["traces"]["processors"].remove("resourcedetection")
+        file = self.directory / "shipped.yaml"
+        file.write_text(json.dumps(config))
+        self.start(file)
 
     def start_with_defaults(self, **exporter_settings):
         exporters = {"otlp_grpc": {"endpoint": self.vt_endpoint, **exporter_settings}}
@@ -178,10 +196,10 @@ def test_overload_throttles_the_collector_and_loses_nothing(collector, start_nod
     assert_stored_once(collector, select)
 
 
-def test_the_disk_queue_keeps_acknowledged_spans_across_crashes(collector, start_single):
-    config = CONFIGURATIONS / "durable.yaml"
+@pytest.mark.parametrize("config", [GATEWAY, AGENT, MANUAL])
+def test_the_disk_queue_keeps_acknowledged_spans_across_crashes(collector, start_single, config):
     single = start_single()
-    collector.start(config)
+    collector.start_shipped(config)
     with continuous_traffic(collector):
         for with_backlog in (False, True):
             collector.wait_for_more_spans()
@@ -192,17 +210,39 @@ def test_the_disk_queue_keeps_acknowledged_spans_across_crashes(collector, start
             collector.wait_for_more_spans()
             single.kill()
             collector.kill()
-            collector.start(config)
+            collector.start_shipped(config)
             collector.wait_for_more_spans()
             single = start_single()
     assert_stored_once(collector, single)
 
 
-def test_the_gateway_configuration_delivers_spans(collector, start_single):
+def test_a_graceful_restart_during_an_outage_loses_nothing(collector, start_single):
+    collector.start_shipped(GATEWAY)
+    with continuous_traffic(collector):
+        wait_for_log(collector, "Exporting failed. Will retry")
+        collector.wait_for_more_spans()
+        collector.process.terminate()
+        assert collector.process.wait(TIMEOUT_SECONDS) == 0
+    collector.start_shipped(GATEWAY)
+    assert_stored_once(collector, start_single())
+
+
+def test_the_gateway_accepts_a_large_batch_from_an_agent(collector, start_single, tmp_path):
+    """By default, its gRPC receiver rejects more than 4 MiB, and the agent does not retry that."""
     single = start_single()
-    collector.start(CONFIGURATIONS / "gateway.yaml")
-    assert collector.send()
-    assert_stored_once(collector, single)
+    collector.start_shipped(GATEWAY)
+    (tmp_path / "agent").mkdir()
+    agent = Collector(tmp_path / "agent")
+    agent.vt_endpoint = collector.grpc
+    with contextlib.ExitStack() as cleanup:
+        cleanup.callback(agent.kill)
+        agent.start_shipped(AGENT)
+        request = json.loads(spans(1, 200))
+        for span in request["resourceSpans"][0]["scopeSpans"][0]["spans"]:
+            span["attributes"] = [{"key": "text", "value": {"stringValue": "x" * 30_000}}]
+        assert get(agent.http, "/v1/traces", json.dumps(request).encode(), "application/json")[0] == 200
+        agent.acknowledged.extend(range(1, 201))
+        assert_stored_once(agent, single)
 
 
 def test_a_tls_client_at_a_plain_port_is_logged(collector, start_single):

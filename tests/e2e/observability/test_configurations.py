@@ -1,4 +1,4 @@
-"""The compose file, Collector configurations, data sources and span rules are consistent with each other and with the binaries."""
+"""The compose file, data sources and span rules are consistent with each other and with the binaries."""
 
 import json
 import pathlib
@@ -6,7 +6,6 @@ import re
 import subprocess
 import tomllib
 
-import pytest
 import yaml
 from conftest import BINARIES
 
@@ -79,38 +78,6 @@ def test_referenced_hosts_are_services():
     lines = "\n".join(line for line in text.splitlines() if not line.lstrip().startswith("#"))
     hosts = set(re.findall(r"\b([a-z][a-z0-9-]+):\d{4,5}\b", lines))
     assert hosts and hosts <= set(services), hosts - set(services)
-
-
-@pytest.mark.parametrize("name", ["agent.yaml", "gateway.yaml", "durable.yaml"])
-def test_the_collectors_pipelines_use_what_is_configured(name):
-    config = read("otel-collector", name)
-    for pipeline in config["service"]["pipelines"].values():
-        for kind in ("receivers", "processors", "exporters"):
-            assert pipeline[kind] and set(pipeline[kind]) == set(config[kind]), kind
-        # Spans must be rejected for lack of memory before they are batched.
-        assert pipeline["processors"][0] == "memory_limiter"
-    assert set(config["receivers"]["otlp"]["protocols"]) == {"grpc", "http"}
-    # The exporter name `otlp` is deprecated, and the Collector warns about it on each start.
-    exporter = config["exporters"]["otlp_grpc"]
-    assert "sending_queue" in exporter and exporter["retry_on_failure"]["max_elapsed_time"] == "0s"
-    # The default of 5 s is shorter than vt's --write.timeout.
-    assert exporter["timeout"] == "30s"
-
-
-@pytest.mark.parametrize("name", ["agent.yaml", "gateway.yaml"])
-def test_the_batch_processor_is_last_and_has_a_size_limit(name):
-    config = read("otel-collector", name)
-    assert config["service"]["pipelines"]["traces"]["processors"][-1] == "batch"
-    batch = config["processors"]["batch"]
-    assert batch["send_batch_max_size"] >= batch["send_batch_size"]
-
-
-def test_the_durable_collector_batches_only_after_its_disk_queue():
-    config = read("otel-collector", "durable.yaml")
-    assert "batch" not in config["processors"]
-    queue = config["exporters"]["otlp_grpc"]["sending_queue"]
-    assert queue["storage"] in config["service"]["extensions"] and config["extensions"][queue["storage"]]["fsync"]
-    assert queue["batch"]["max_size"] >= queue["batch"]["min_size"]
 
 
 def test_data_sources_refer_to_each_other():
