@@ -14,6 +14,7 @@ rust_parts=(
   'upgrade-0.3.0         test(/^rolling_upgrade::.*_0_3_0_/)'
   'upgrade-0.4.0         test(/^rolling_upgrade::.*_0_4_0_/)'
   'upgrade-0.5.0         test(/^rolling_upgrade::.*_0_5_0_/)'
+  'upgrade-0.6.0         test(/^rolling_upgrade::.*_0_6_0_/)'
   'upgrade-latest        test(/^rolling_upgrade::/)'
   'cluster-long          binary(cluster) and test(/::long::/)'
   'cluster               binary(cluster)'

@@ -242,7 +242,7 @@ suite_month() {
 }
 
 test_charts() {
-  local inputs='deploy docs pyproject.toml tests/requirements.txt tests/e2e'
+  local inputs='CHANGELOG.md deploy docs pyproject.toml tests/requirements.txt tests/e2e'
   local -x TMPDIR=$scratch
   step 'charts with real processes' bash tests/e2e/charts.sh -m binaries
   VT_BIN_DIR=/nonexistent step_unless_passed 'charts' "$inputs" bash tests/e2e/charts.sh -m 'not binaries'

@@ -13,7 +13,7 @@ if ! python3 -c 'import pytest, yaml' 2>/dev/null; then
   exit 0
 fi
 
-PREVIOUS_RELEASE_BIN_DIR=$(../../scripts/build-old-binaries.sh efdfd6df) # 0.6.0
+PREVIOUS_RELEASE_BIN_DIR=$(../../scripts/build-old-binaries.sh b8b66cee) # 0.7.0
 export PREVIOUS_RELEASE_BIN_DIR PYTHONDONTWRITEBYTECODE=1 no_proxy=127.0.78.1 NO_PROXY=127.0.78.1
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT

@@ -11,6 +11,7 @@ import yaml
 Loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 HERE = pathlib.Path(__file__).parent
 HELM = HERE.parents[2] / "deploy" / "helm"
+LAST_RELEASE = HERE / "released" / "0.7.0"
 RELEASE = "traces"
 BINARIES = pathlib.Path(os.environ["VT_BIN_DIR"])
 

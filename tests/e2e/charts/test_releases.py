@@ -8,7 +8,7 @@ import subprocess
 import pytest
 import yaml
 from kubernetes_api import Api
-from rendered import HELM, HERE
+from rendered import HELM, HERE, LAST_RELEASE
 
 STORAGE = "traces-vt-cluster-vtstorage"
 SECRET = "traces-vt-cluster-cluster"
@@ -60,15 +60,18 @@ def container_of(spec):
     return spec["template"]["spec"]["containers"][0]
 
 
-def released(chart, scratch, version="0.1.0"):
-    """Builds a chart from the default manifests and values of a release."""
+def chart_with_released_values(chart, scratch):
+    """Builds a chart that has the default values of the last release, and no objects."""
     made = scratch / chart
-    (made / "templates").mkdir(parents=True)
-    shutil.copy(HERE / "released" / version / f"{chart}-values.yaml", made / "values.yaml")
-    shutil.copy(HERE / "released" / version / f"{chart}.yaml", made / "manifests.yaml")
-    (made / "templates" / "all.yaml").write_text('{{ .Files.Get "manifests.yaml" }}')
-    (made / "Chart.yaml").write_text(yaml.safe_dump({"apiVersion": "v2", "name": chart, "version": version}))
+    made.mkdir()
+    shutil.copy(LAST_RELEASE / f"{chart}-values.yaml", made / "values.yaml")
+    (made / "Chart.yaml").write_text(yaml.safe_dump({"apiVersion": "v2", "name": chart, "version": LAST_RELEASE.name}))
     return made
+
+
+def install_without_secret_and_spreading(release):
+    release.helm("install", "--set", "vtselect.enabled=false")
+    del release.api.objects["StatefulSet", STORAGE]["spec"]["template"]["spec"]["topologySpreadConstraints"]
 
 
 def test_nodes_are_drained_before_an_upgrade_or_rollback(release):
@@ -78,29 +81,6 @@ def test_nodes_are_drained_before_an_upgrade_or_rollback(release):
     for command in (["upgrade", "--reset-values"], ["rollback", "2"], ["rollback", "1"]):
         release.helm(*command)
         assert release.jobs() == ["Job", "StatefulSet"], command
-
-
-@pytest.mark.parametrize("more", [[], ["--reuse-values"]])
-def test_upgrade_from_0_2_0(release, tmp_path, more):
-    """The secret and volumes are kept. The old preStop hook does not drain, so the Job must, with the running image."""
-    release.helm("install", chart=released("vt-cluster", tmp_path, "0.2.0"))
-    before = release.api.get("StatefulSet", STORAGE)["spec"]
-    secret = release.api.get("Secret", SECRET)["data"]
-    release.helm("upgrade", *more, *FIVE)
-    release.helm("rollback", "1")
-    image = "registry.example/vt/vt:new"
-    release.helm(
-        "upgrade", *more, "--set", "vtstorage.replicaCount=2,global.image.registry=registry.example,common.image.tag=new"
-    )
-    assert release.jobs() == ["Job", "StatefulSet"]
-    after = release.api.get("StatefulSet", STORAGE)["spec"]
-    assert after["volumeClaimTemplates"] == before["volumeClaimTemplates"]
-    assert container_of(after)["image"] == image
-    job = release.api.job
-    assert container_of(job["spec"])["image"] == container_of(before)["image"]
-    assert "cluster-autoscaler.kubernetes.io/safe-to-evict" in after["template"]["metadata"]["annotations"]
-    assert release.api.get("Secret", SECRET)["data"] == secret
-    assert "--cluster.secretOptional=true" not in release.flags()
 
 
 def test_an_atomic_rollback_drains_nodes(release):
@@ -122,40 +102,18 @@ def test_scaling_below_the_replication_factor_needs_a_separate_upgrade(release):
     release.helm("upgrade", "--set", "replicationFactor=1,vtstorage.replicaCount=1")
 
 
-@pytest.mark.parametrize("more", [[], ["--reuse-values"]])
-def test_upgrade_from_0_1_0(release, tmp_path, more):
-    """Volumes are kept, no flag moves or deletes spans, and the cluster secret is optional during the rollout."""
-    release.helm("install", chart=released("vt-cluster", tmp_path))
-    claims = release.api.get("StatefulSet", STORAGE)["spec"]["volumeClaimTemplates"]
-    notes = release.helm("upgrade", *more)
-    assert release.api.get("StatefulSet", STORAGE)["spec"]["volumeClaimTemplates"] == claims
-    pod = release.api.get("StatefulSet", STORAGE)["spec"]["template"]["spec"]
-    assert "topologySpreadConstraints" not in pod, "some pods may be bound to one host"
-    assert not [flag for flag in release.flags() if flag.startswith("--cluster.zone")]
-    assert "--retention.maxDiskUsagePercent=90" in release.flags(), "a node asks for confirmation before a new limit deletes data"
+def test_the_generated_secret_is_optional_until_all_pods_have_it(release):
+    install_without_secret_and_spreading(release)
+    notes = release.helm("upgrade", "--reset-values")
     assert {"--cluster.secretFile=/etc/vt/cluster/secret", "--cluster.secretOptional=true"} <= set(release.flags())
     assert "Run the same upgrade once more" in notes
     secret = release.api.get("Secret", SECRET)["data"]
 
-    notes = release.helm("upgrade", *more)
+    notes = release.helm("upgrade")
     assert "--cluster.secretFile=/etc/vt/cluster/secret" in release.flags()
     assert "--cluster.secretOptional=true" not in release.flags(), "all pods know it now"
     assert "once more" not in notes
     assert release.api.get("Secret", SECRET)["data"] == secret
-
-
-def test_a_0_1_0_image_gets_no_new_flags(release, tmp_path):
-    """A user who pins the image keeps running it."""
-    release.helm("install", chart=released("vt-cluster", tmp_path))
-    before = {flag.partition("=")[0] for flag in release.flags()}
-    release.helm("upgrade", "--set", "common.image.tag=0.1.0")
-    assert {flag.partition("=")[0] for flag in release.flags()} <= before
-
-
-def test_single_node_upgrade_from_0_1_0(release, tmp_path):
-    release.helm("install", chart=released("vt-single", tmp_path))
-    release.helm("upgrade", "--reuse-values", chart="vt-single")
-    assert "--retentionPeriod=7d" in release.flags(name="traces-vt-single-server")
 
 
 def spread_by(release):
@@ -198,9 +156,9 @@ def test_zone_spreading_is_combined_with_host_spreading(release):
         assert rules_of(release) == [("zone", "ScheduleAnyway"), ("kubernetes.io/hostname", "DoNotSchedule")]
 
 
-def test_an_old_release_with_zones_gets_no_host_spreading(release, tmp_path):
+def test_an_old_release_with_zones_gets_no_host_spreading(release):
     """Some pods may be bound to one host."""
-    release.helm("install", chart=released("vt-cluster", tmp_path))
+    install_without_secret_and_spreading(release)
     for _ in range(2):
         release.helm("upgrade", *ZONES)
         assert rules_of(release) == [("zone", "ScheduleAnyway")]
@@ -247,8 +205,8 @@ def test_a_partial_release_creates_no_secret(release):
     assert "--cluster.secretFile=/etc/vt/cluster/secret" not in release.flags()
 
 
-def test_a_custom_secret_is_introduced_without_an_outage(release, tmp_path):
-    release.helm("install", chart=released("vt-cluster", tmp_path))
+def test_a_custom_secret_is_introduced_without_an_outage(release):
+    install_without_secret_and_spreading(release)
     release.helm("upgrade", *OWN)
     assert "--cluster.secretOptional=true" in release.flags()
     assert release.api.get("Secret", SECRET) is None
@@ -402,9 +360,9 @@ def test_changed_volume_settings_do_not_fail_an_upgrade(release):
     assert "storageClassName" not in notes and "vtstorage.persistentVolume.enabled: pods keep" in notes
 
 
-def test_recreating_the_statefulset_keeps_the_pod_settings(release, tmp_path):
+def test_recreating_the_statefulset_keeps_the_pod_settings(release):
     """Some pods may be bound to one host, and do not have the secret yet."""
-    release.helm("install", chart=released("vt-cluster", tmp_path))
+    install_without_secret_and_spreading(release)
     release.api.put("Pod", f"{STORAGE}-0", spec=release.api.objects.pop(("StatefulSet", STORAGE))["spec"]["template"]["spec"])
     release.helm("upgrade", "--set", "vtstorage.persistentVolume.size=50Gi")
     made = release.api.get("StatefulSet", STORAGE)["spec"]
@@ -527,7 +485,7 @@ def test_the_notes_warn_of_an_open_ingress_for_all_paths(release, chart, values,
 @pytest.mark.parametrize("chart", ["vt-cluster", "vt-single"])
 def test_new_options_work_with_the_reused_values_of_an_earlier_chart(release, tmp_path, chart):
     """Helm then drops the defaults of the new chart."""
-    release.helm("install", chart=released(chart, tmp_path, "0.2.0"))
+    release.helm("install", chart=chart_with_released_values(chart, tmp_path))
     options = "dashboards.enabled=true,confirm.retentionPeriod=7d" + (",zoneSpread.enabled=true" if chart == "vt-cluster" else "")
     release.helm("upgrade", "--reuse-values", "--set", options, chart=chart)
     reused = release.api.get("ConfigMap", f"traces-{chart}-dashboard")

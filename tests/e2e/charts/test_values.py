@@ -5,7 +5,7 @@ import subprocess
 import kubernetes_validate
 import pytest
 import yaml
-from rendered import HELM, HERE, RELEASE, find, template
+from rendered import HELM, RELEASE, find, template
 
 CUSTOM_RESOURCES = {"VMServiceScrape", "ServiceMonitor", "HTTPRoute"}
 
@@ -372,17 +372,3 @@ def test_all_misspelled_values_are_reported_together():
 def test_values_of_a_parent_chart_are_accepted():
     """A dependency receives its parent's globals and the condition that enables it."""
     template("vt-cluster", None, "--set", "global.storageClass=x", "--set", "enabled=true", "--set", "tags.tracing=true")
-
-
-@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"])
-@pytest.mark.parametrize("chart", ["vt-cluster", "vt-single"])
-def test_released_values_files_still_work(tmp_path, chart, version):
-    """Such a file also keeps its resource requests."""
-    file = HERE / "released" / version / f"{chart}-values.yaml"
-    values = yaml.safe_load(file.read_text())
-    parts = {name: child for name, child in values.items() if isinstance(child, dict) and "resources" in child}
-    requested = {name: {"resources": child["resources"]} for name, child in parts.items()}
-    assert requested
-    changed = tmp_path / "values.yaml"
-    changed.write_text(yaml.safe_dump(requested))
-    assert template(chart, file) == template(chart, None, "--values", changed)

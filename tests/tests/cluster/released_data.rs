@@ -5,8 +5,11 @@ mod backups;
 mod derived;
 mod exports;
 pub(crate) mod federation;
+mod joined_traces;
 mod lease;
 mod lifecycle;
+mod moved_spans;
+mod partial_erasure;
 pub(crate) mod releases;
 mod rollups;
 pub(crate) mod startup;
@@ -274,7 +277,15 @@ test_releases_since!(v0_1_0, data_older_than_the_retention_can_be_read);
 fn a_cluster_opens_released_data(release: &Path) {
     let _turn = under_load::acquire_cluster_permit();
     let data = unpack(&release.join("cluster.tar.zst"));
-    let cluster = layout(data.path()).start();
+    let cluster = open_cluster(data.path());
+    check_responses(&cluster.select[0], &release.join("cluster.json.zst"));
+    cluster.wait_for_equal_digests();
+}
+test_releases_since!(v0_1_0, a_cluster_opens_released_data);
+
+/// Starts a cluster on unpacked data directories, and waits until its responses are complete.
+fn open_cluster(data: &Path) -> Cluster {
+    let cluster = layout(data).start();
     // Nodes that were killed on another machine assume a power loss, and fetch from each other whatever their WALs
     // may have lost. Until then, responses are marked as partial.
     cluster.wait_in_sync();
@@ -282,10 +293,8 @@ fn a_cluster_opens_released_data(release: &Path) {
     cluster.wait("no node lacks spans", || cluster.storage.iter().all(lacks_nothing));
     let is_complete = || !cluster.select[0].is_partial("/select/jaeger/api/services");
     cluster.wait("the select node reaches all spans", is_complete);
-    check_responses(&cluster.select[0], &release.join("cluster.json.zst"));
-    cluster.wait_for_equal_digests();
+    cluster
 }
-test_releases_since!(v0_1_0, a_cluster_opens_released_data);
 
 /// Reads the JSON file that [`write_archives`] has written.
 fn read_record<T: DeserializeOwned>(release: &Path, name: &str) -> T {

@@ -6,14 +6,13 @@
 use super::killed_in_transfer::{slow_transfer_layout, wait_for_transfer};
 use super::released_data::federation::{FederationBinaries, check_federation};
 use super::released_data::released_dir;
+use super::released_data::releases::LAST_RELEASE;
 use super::under_load;
 use serde_json::json;
 use tests::cluster::ClusterLayout;
 use tests::documents::{ManualPage, OperatorShell};
 use tests::process::Server;
 use tests::release;
-
-const LAST_RELEASE: &str = "efdfd6df";
 
 #[test]
 fn nodes_of_release_0_1_0_serve_with_current_nodes() {
@@ -36,6 +35,11 @@ fn nodes_of_release_0_5_0_serve_with_current_nodes() {
 }
 
 #[test]
+fn nodes_of_release_0_6_0_serve_with_current_nodes() {
+    upgrade_from("efdfd6df");
+}
+
+#[test]
 fn nodes_of_the_last_release_serve_with_current_nodes() {
     upgrade_from(LAST_RELEASE);
 }
@@ -48,6 +52,11 @@ fn rebalancing_that_release_0_4_0_began_continues_during_the_upgrade() {
 #[test]
 fn rebalancing_that_release_0_5_0_began_continues_during_the_upgrade() {
     upgrade_during_rebalancing("ba235f1a");
+}
+
+#[test]
+fn rebalancing_that_release_0_6_0_began_continues_during_the_upgrade() {
+    upgrade_during_rebalancing("efdfd6df");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! be a hidden alias.
 
 use super::PublicInterface;
-use crate::released_data::{RecordedRelease, test_releases_since};
+use crate::released_data::RecordedRelease;
 use regex::Regex;
 use std::net::TcpListener;
 use std::path::Path;
@@ -45,15 +45,15 @@ pub(super) fn record_flags(release: &RecordedRelease) {
     flags.write(&release.folder.join(FLAGS));
 }
 
-fn servers_accept_the_released_flags(release: &Path) {
-    let mut missing = PublicInterface::read_own_items(release, FLAGS);
+#[test]
+fn servers_accept_the_released_flags() {
+    let mut missing = PublicInterface::read_required(FLAGS);
     missing.retain(|name, flag| {
         let name = SERVERS.into_iter().find(|server| *server == name).expect("a server");
         !accepts(&binary_path(name), flag)
     });
-    missing.assert_nothing_is_missing(release);
+    missing.assert_nothing_is_missing();
 }
-test_releases_since!(v0_3_0, servers_accept_the_released_flags);
 
 /// True if the last word is a subcommand and not an argument of the preceding one: `vtctl repair WORD` accepts any word
 /// as a node.
@@ -63,13 +63,14 @@ fn is_command(vtctl: &Path, words: &[&str]) -> bool {
     command_help.status.success() && command_help.stdout != help(&words[..words.len() - 1]).stdout
 }
 
-fn vtctl_accepts_the_released_commands(release: &Path) {
+#[test]
+fn vtctl_accepts_the_released_commands() {
     // A node that closes each connection, so that a command fails right after it was parsed.
     let node = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let addr = node.local_addr().expect("an address").to_string();
     std::thread::spawn(move || node.incoming().for_each(drop));
     let vtctl = binary_path("vtctl");
-    let mut missing = PublicInterface::read_own_items(release, COMMANDS);
+    let mut missing = PublicInterface::read_required(COMMANDS);
     missing.retain(|command, arguments| {
         let words: Vec<&str> = command.split(' ').skip(1).collect();
         let arguments = arguments.replace("$ADDR", &addr);
@@ -77,6 +78,5 @@ fn vtctl_accepts_the_released_commands(release: &Path) {
         let status = run(&vtctl, &[&words[..], &arguments, &["--addr", &addr]].concat()).status;
         status.code().is_none_or(|code| code == USAGE_ERROR) || !is_command(&vtctl, &words)
     });
-    missing.assert_nothing_is_missing(release);
+    missing.assert_nothing_is_missing();
 }
-test_releases_since!(v0_3_0, vtctl_accepts_the_released_commands);

@@ -5,14 +5,13 @@
 
 use super::command_lines::{SERVERS, run};
 use super::{InterfaceItems, PublicInterface};
-use crate::released_data::{RecordedRelease, released_dir, test_releases_since};
+use crate::released_data::RecordedRelease;
 use regex::Regex;
 use std::path::Path;
 use std::sync::LazyLock;
 use tests::process::binary_path;
 
 const DEFAULTS: &str = "defaults.txt";
-const CHANGED_DEFAULTS: &str = "changed-defaults.txt";
 
 /// The start of the entry for a flag or an optional positional argument.
 static ARGUMENT: LazyLock<Regex> =
@@ -70,84 +69,38 @@ fn record_command(binary: &Path, command: &str, inherited: &InterfaceItems, defa
 
 pub(super) fn record(release: &RecordedRelease) {
     let mut defaults = PublicInterface::default();
-    for name in SERVERS {
+    for name in SERVERS.into_iter().chain(["vtctl"]) {
         record_command(&release.bin_dir.join(name), name, &InterfaceItems::new(), &mut defaults);
     }
-    // `bin_dir` has only the servers. Recorders run on the release's commit, so this is the release's `vtctl`.
-    record_command(&binary_path("vtctl"), "vtctl", &InterfaceItems::new(), &mut defaults);
     defaults.write(&release.folder.join(DEFAULTS));
 }
 
-/// A line of [`CHANGED_DEFAULTS`].
-struct IntendedChange<'a> {
-    commands: Vec<&'a str>,
-    released: &'a str,
-    current: &'a str,
+/// True if the help lists the argument of `released` with another default. If it no longer lists it, the argument is
+/// hidden or gone, which the tests of command lines distinguish.
+fn has_changed(released: &str, current: &InterfaceItems) -> bool {
+    let name = released.split('=').next();
+    !current.contains(released) && current.iter().any(|item| item.split('=').next() == name)
 }
-
-impl<'a> IntendedChange<'a> {
-    fn parse(line: &'a str) -> Self {
-        let cells: Vec<&str> = line.splitn(4, '|').map(str::trim).collect();
-        match cells[..] {
-            [commands, released, current, reason] if !reason.is_empty() => Self {
-                commands: commands.split(',').map(str::trim).collect(),
-                released,
-                current,
-            },
-            _ => panic!("{CHANGED_DEFAULTS}: expected COMMANDS | RELEASED | CURRENT | REASON: {line}"),
-        }
-    }
-
-    fn explains(&self, command: &str, released: &str, current: &InterfaceItems) -> bool {
-        let is_current = if self.current == "hidden" {
-            find_same_flag(current, released).is_none()
-        } else {
-            current.contains(self.current)
-        };
-        self.commands.contains(&command) && self.released == released && is_current
-    }
-}
-
-fn find_same_flag<'a>(items: &'a InterfaceItems, item: &str) -> Option<&'a String> {
-    let flag = item.split('=').next();
-    items.iter().find(|other| other.split('=').next() == flag)
-}
-
-fn flags_have_the_released_defaults(release: &Path) {
-    let text = std::fs::read_to_string(released_dir().join(CHANGED_DEFAULTS)).expect("a file");
-    let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
-    let changes: Vec<IntendedChange<'_>> = lines.map(IntendedChange::parse).collect();
-    let mut unexplained = Vec::new();
-    for (command, released) in PublicInterface::read(&release.join(DEFAULTS)).0 {
-        let name = SERVERS.into_iter().find(|server| *server == command).unwrap_or("vtctl");
-        let current = parse_defaults(&help(&binary_path(name), &command));
-        for item in released.difference(&current) {
-            if !changes.iter().any(|change| change.explains(&command, item, &current)) {
-                let replacement = find_same_flag(&current, item).map_or("hidden", String::as_str);
-                unexplained.push(format!("{command} | {item} | {replacement} |"));
-            }
-        }
-    }
-    assert!(
-        unexplained.is_empty(),
-        "defaults of {} have changed. If that is intended, add these lines with a reason to {CHANGED_DEFAULTS}:\n{}",
-        release.display(),
-        unexplained.join("\n")
-    );
-}
-test_releases_since!(v0_5_0, flags_have_the_released_defaults);
 
 #[test]
-fn a_listed_change_allows_only_its_own_values() {
-    let help = |default: &str| parse_defaults(&format!("Options:\n      --rate <SIZE>\n          Limit. {default}\n"));
-    let change = IntendedChange::parse("vtsingle, vtstorage | --rate=1MiB | --rate=auto | Faster");
-    assert!(change.explains("vtstorage", "--rate=1MiB", &help("[default: auto]")));
-    assert!(change.explains("vtsingle", "--rate=1MiB", &help("Default: auto")));
-    assert!(!change.explains("vtstorage", "--rate=1MiB", &help("[default: 2MiB]")));
-    assert!(!change.explains("vtstorage", "--rate=2MiB", &help("[default: auto]")));
-    assert!(!change.explains("vtselect", "--rate=1MiB", &help("[default: auto]")));
+fn flags_have_the_released_defaults() {
+    let mut changed = PublicInterface::read_required(DEFAULTS);
+    changed.0.retain(|command, items| {
+        let name = SERVERS.into_iter().find(|server| server == command).unwrap_or("vtctl");
+        let current = parse_defaults(&help(&binary_path(name), command));
+        items.retain(|item| has_changed(item, &current));
+        !items.is_empty()
+    });
+    changed.assert_nothing_is_missing();
+}
 
-    let hidden = IntendedChange::parse("vtstorage | --rate=1MiB | hidden | Replaced");
-    assert!(hidden.explains("vtstorage", "--rate=1MiB", &InterfaceItems::new()));
-    assert!(!hidden.explains("vtstorage", "--rate=1MiB", &help("")));
+#[test]
+fn a_default_may_be_reworded_but_not_changed() {
+    let help = |default: &str| parse_defaults(&format!("Options:\n      --rate <SIZE>\n          Limit. {default}\n"));
+    assert!(!has_changed("--rate=1MiB", &help("[default: 1MiB]")));
+    assert!(!has_changed("--rate=1MiB", &help("Default: 1MiB")));
+    assert!(!has_changed("--hidden=1MiB", &help("")));
+    assert!(has_changed("--rate=1MiB", &help("[default: 2MiB]")));
+    assert!(has_changed("--rate=1MiB", &help("")));
+    assert!(has_changed("--rate=", &help("Default: auto")));
 }

@@ -2,14 +2,13 @@
 //! well.
 
 use super::{InterfaceItems, PublicInterface};
-use crate::released_data::{RecordedRelease, released_dir, test_releases_since};
+use crate::released_data::{RecordedRelease, released_dir};
 use regex::Regex;
-use std::path::Path;
 use std::process::Command;
 use tests::process::Client;
 
 const DECLARED: &str = "declared-metrics.txt";
-const HEADING: &str = "metrics in the source code";
+pub(super) const HEADING: &str = "metrics in the source code";
 
 /// Returns `NAME: TYPE` and `NAME{LABEL}` for all metrics that a process currently exports.
 pub(super) fn exported(node: &Client) -> InterfaceItems {
@@ -59,10 +58,10 @@ pub(super) fn record_declared(release: &RecordedRelease) {
     metrics.write(&release.folder.join(DECLARED));
 }
 
-fn the_released_metrics_are_declared(release: &Path) {
+#[test]
+fn the_released_metrics_are_declared() {
     let declared = declared(None);
-    let mut missing = PublicInterface::read(&release.join(DECLARED));
+    let mut missing = PublicInterface::read_required(DECLARED);
     missing.retain(|_, metric| !declared.contains(metric));
-    missing.assert_nothing_is_missing(release);
+    missing.assert_nothing_is_missing();
 }
-test_releases_since!(v0_3_0, the_released_metrics_are_declared);

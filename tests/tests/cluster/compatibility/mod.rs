@@ -1,5 +1,6 @@
-//! Checks that the public interface of each release still exists: flags and their defaults, `vtctl` commands and their
-//! output, HTTP routes and their parameters, JSON fields and metrics. The current binaries may have more.
+//! Checks that the public interface of the last release still exists: flags and their defaults, `vtctl` commands and
+//! their output, HTTP routes and their parameters, JSON fields and metrics. The current binaries may have more, and
+//! [`exemptions`] defines what they may lack.
 //! `tests/released` holds the recordings and explains how to make them. Chart values are tested in `tests/e2e/charts`.
 
 mod command_lines;
@@ -7,7 +8,9 @@ mod command_lines;
 #[path = "../../programs/isolation/corpus.rs"]
 mod corpus;
 mod defaults;
+mod exemptions;
 mod metrics;
+mod names;
 mod openapi;
 mod probes;
 mod responses;
@@ -17,15 +20,21 @@ mod routes;
 mod running;
 mod text_output;
 
-use crate::released_data::releases::FOLDERS;
+use crate::released_data::releases::LAST_RELEASE;
 use crate::released_data::{RecordedRelease, released_dir};
+use exemptions::Exemptions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use tests::deployment::Topology;
+use tests::wait::ensure;
 
 /// The items under one heading, such as the flags of a binary or the fields of a response.
 type InterfaceItems = BTreeSet<String>;
+
+fn last_release_dir() -> PathBuf {
+    released_dir().join(LAST_RELEASE)
+}
 
 /// A part of the public interface. In its file, each heading is followed by its items, which are indented.
 #[derive(Default, PartialEq, Debug)]
@@ -46,15 +55,13 @@ impl PublicInterface {
         interface
     }
 
-    /// Reads a file of `release`. Except in `make test-long`, omits the items that a later release has too, because its
-    /// test checks them.
-    fn read_own_items(release: &Path, file_name: &str) -> Self {
-        let mut interface = Self::read(&release.join(file_name));
-        if tests::short_or_long(true, false) {
-            for folder in FOLDERS.iter().skip_while(|folder| !release.ends_with(folder)).skip(1) {
-                let later = Self::read(&released_dir().join(folder).join(file_name));
-                interface.retain(|heading, item| !later.contains(heading, item));
-            }
+    /// Reads a file of the last release, without the items that may have changed.
+    fn read_required(file_name: &str) -> Self {
+        let mut interface = Self::read(&last_release_dir().join(file_name));
+        let exemptions = Exemptions::load();
+        // Headings stay even without items, because a request may create the backup that a later one lists.
+        for (heading, items) in &mut interface.0 {
+            items.retain(|item| !exemptions.covers(heading, item));
         }
         interface
     }
@@ -81,11 +88,20 @@ impl PublicInterface {
         self.0.get(heading).is_some_and(|items| items.contains(item))
     }
 
-    /// Asserts that the recording is empty. Call it after removing all items that still exist.
+    /// Fails unless the recording is empty. Call it after removing all items that still exist.
+    fn ensure_nothing_is_missing(&self) -> Result<(), String> {
+        let message = format!(
+            "the last release had this, and it is gone or has changed. If users gain from that, add an upgrade step to \
+             CHANGELOG.md, as tests/released/README.md describes:\n{self}"
+        );
+        ensure(self.0.is_empty(), message)
+    }
+
     #[track_caller]
-    fn assert_nothing_is_missing(&self, release: &Path) {
-        let release = release.display();
-        assert!(self.0.is_empty(), "{release} had this, and it is gone:\n{self}");
+    fn assert_nothing_is_missing(&self) {
+        if let Err(message) = self.ensure_nothing_is_missing() {
+            panic!("{message}");
+        }
     }
 }
 
@@ -108,4 +124,5 @@ fn record_release_interface() {
     metrics::record_declared(&release);
     running::record(&release, Topology::Single);
     running::record(&release, Topology::Cluster);
+    exemptions::record_undocumented(&release);
 }

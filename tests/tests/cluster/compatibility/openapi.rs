@@ -6,7 +6,7 @@ use serde_json::Value;
 use tests::process::Client;
 
 /// Separates an operation from the list of its required parameters.
-const REQUIRES: &str = " requires:";
+pub(super) const REQUIRES: &str = " requires:";
 
 pub(super) fn parameters(node: &Client) -> InterfaceItems {
     parse_document(&node.get_json("/openapi.json"))

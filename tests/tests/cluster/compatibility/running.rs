@@ -7,9 +7,9 @@
 use super::corpus::{self, TenantProfile};
 use super::responses::{self, FieldDetail};
 use super::routes::{ALL_SOCKETS, LOG_ROUTES, sockets};
-use super::{InterfaceItems, PublicInterface, metrics, openapi, probes, text_output};
+use super::{InterfaceItems, PublicInterface, last_release_dir, metrics, openapi, probes, text_output};
 use crate::released_data::startup::{StartOptions, open_release};
-use crate::released_data::{RecordedRelease, released_dir, test_releases_since};
+use crate::released_data::{RecordedRelease, released_dir};
 use crate::under_load;
 use regex::Regex;
 use std::path::{Path, PathBuf};
@@ -154,27 +154,24 @@ fn remove_existing(deployment: &Deployment, missing: &mut PublicInterface) {
     });
 }
 
-fn check(release: &Path, topology: Topology) {
-    let mut missing = PublicInterface::read(&release.join(file_name(topology)));
-    let deployment = start(release, topology, None);
+fn check(topology: Topology) {
+    let mut missing = PublicInterface::read_required(&file_name(topology));
+    let deployment = start(&last_release_dir(), topology, None);
     // Some fields appear only after a later request, so a slow first pass must not use up the time for a second one.
     remove_existing(&deployment, &mut missing);
     eventually(|| {
         remove_existing(&deployment, &mut missing);
-        if missing.0.is_empty() {
-            return Ok(());
-        }
-        Err(format!("{} had this, and it is gone:\n{missing}", release.display()))
+        missing.ensure_nothing_is_missing()
     });
 }
 
-fn a_single_node_has_the_released_routes_fields_and_metrics(release: &Path) {
-    check(release, Topology::Single);
+#[test]
+fn a_single_node_has_the_released_routes_fields_and_metrics() {
+    check(Topology::Single);
 }
-test_releases_since!(v0_3_0, a_single_node_has_the_released_routes_fields_and_metrics);
 
-fn a_cluster_has_the_released_routes_fields_and_metrics(release: &Path) {
+#[test]
+fn a_cluster_has_the_released_routes_fields_and_metrics() {
     let _turn = under_load::acquire_cluster_permit();
-    check(release, Topology::Cluster);
+    check(Topology::Cluster);
 }
-test_releases_since!(v0_3_0, a_cluster_has_the_released_routes_fields_and_metrics);

@@ -4,7 +4,13 @@ use super::released_dir;
 use std::collections::BTreeSet;
 
 /// The folders in `tests/released`, oldest first.
-pub(crate) const FOLDERS: [&str; 6] = ["3e252c0", "8dc40d5c", "f98425a6", "5fe604ee", "ba235f1a", "efdfd6df"];
+pub(crate) const FOLDERS: [&str; 7] = [
+    "3e252c0", "8dc40d5c", "f98425a6", "5fe604ee", "ba235f1a", "efdfd6df", "b8b66cee",
+];
+
+/// The commit of the last release, which is also the name of its folder.
+pub(crate) const LAST_RELEASE: &str = FOLDERS[FOLDERS.len() - 1];
+pub(crate) const LAST_VERSION: &str = "0.7.0";
 
 /// Defines a test named `CHECK::VERSION` for the given release and each later one. It calls the function `CHECK` with
 /// the release's folder.
@@ -35,6 +41,10 @@ macro_rules! test_releases_since {
     };
     (@from v0_6_0, $check:ident) => {
         test_releases_since!(@test v0_6_0, 5, $check);
+        test_releases_since!(@from v0_7_0, $check);
+    };
+    (@from v0_7_0, $check:ident) => {
+        test_releases_since!(@test v0_7_0, 6, $check);
     };
     (@test $version:ident, $index:literal, $check:ident) => {
         #[test]

@@ -1,5 +1,6 @@
-//! Rollups that a release has built for a local and a cold partition. They have an earlier format, so the current build
-//! replaces them, and gives the same responses before and after that. Only quantiles may differ, by up to 1 %.
+//! Rollups that a release has built for a local and a cold partition. The current build uses them, unless they have an
+//! earlier format. It then replaces them, and gives the same responses before and after that. Only quantiles may
+//! differ, by up to 1 %.
 
 use super::lifecycle::{FULL_IN_BUCKET, RecordingDay, WRITABLE, compare, move_to_bucket, try_query};
 use super::startup::{StartOptions, open_unpacked, start_empty};
@@ -24,6 +25,9 @@ const SPAN_METRICS: &str = r#"* | stats by (_time:1h, "resource_attr:service.nam
     sum(duration), min(duration), max(duration), quantile(0.9, duration)"#;
 
 const QUANTILE_FIELDS: [&str; 5] = ["quantile(0.9, duration)", "p50", "p95", "client_p50", "client_p95"];
+
+/// The folders of the releases whose rollups the current build replaces.
+const RELEASES_WITH_OBSOLETE_ROLLUPS: [&str; 3] = ["5fe604ee", "ba235f1a", "efdfd6df"];
 
 fn fixture_name(topology: Topology) -> String {
     format!("{}-rollups", topology.name())
@@ -87,7 +91,15 @@ fn check_rollups(release: &Path, topology: Topology) {
     let name = fixture_name(topology);
     let root = unpack(&release.join(format!("{name}.tar.zst")));
     let mut deployment = open_unpacked(root, topology, &StartOptions::default());
-    check_rollups_are_rebuilt(&mut deployment, release, &name);
+    let mut obsolete = RELEASES_WITH_OBSOLETE_ROLLUPS.iter();
+    if obsolete.any(|folder| release.ends_with(folder)) {
+        check_rollups_are_rebuilt(&mut deployment, release, &name);
+    } else {
+        // The partitions are too small to get new rollups, so these are the release's.
+        wait_until_rollups_are_used(&deployment);
+        let released: Vec<RecordedResponse> = read_record(release, &name);
+        compare(&deployment, &released).unwrap_or_else(|error| panic!("{error}"));
+    }
 }
 
 fn check_rollups_are_rebuilt(deployment: &mut Deployment, release: &Path, name: &str) {
@@ -125,16 +137,16 @@ fn check_rollups_are_rebuilt(deployment: &mut Deployment, release: &Path, name: 
     }
 }
 
-fn a_single_node_rebuilds_the_rollups(release: &Path) {
+fn a_single_node_uses_or_rebuilds_the_rollups(release: &Path) {
     check_rollups(release, Topology::Single);
 }
-test_releases_since!(v0_4_0, a_single_node_rebuilds_the_rollups);
+test_releases_since!(v0_4_0, a_single_node_uses_or_rebuilds_the_rollups);
 
-fn a_cluster_rebuilds_the_rollups(release: &Path) {
+fn a_cluster_uses_or_rebuilds_the_rollups(release: &Path) {
     let _turn = under_load::acquire_cluster_permit();
     check_rollups(release, Topology::Cluster);
 }
-test_releases_since!(v0_4_0, a_cluster_rebuilds_the_rollups);
+test_releases_since!(v0_4_0, a_cluster_uses_or_rebuilds_the_rollups);
 
 /// Returns a request with one trace per second, in which `shop` calls `cart`. Every fourth call fails.
 fn calls(today: RecordingDay, age: u32, tenant: usize) -> Value {
