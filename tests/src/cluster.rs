@@ -57,6 +57,8 @@ pub struct ClusterLayout {
     pub slots: u16,
     /// Extra flags for the storage nodes.
     pub storage_flags: Vec<String>,
+    /// Extra environment variables for the storage nodes.
+    pub storage_env: Vec<(&'static str, PathBuf)>,
     /// Extra flags for the insert nodes.
     pub insert_flags: Vec<String>,
     /// Extra flags for the select nodes.
@@ -80,6 +82,7 @@ impl Default for ClusterLayout {
             replication_factor: 2,
             slots: crate::short_or_long(64, PRODUCTION_SLOTS),
             storage_flags: Vec::new(),
+            storage_env: Vec::new(),
             insert_flags: Vec::new(),
             ca_pem: None,
             select_flags: vec![format!("--search.maxTraces={MAX_TRACES}")],
@@ -209,6 +212,9 @@ impl ClusterLayout {
             .flag(format!("--replicationFactor={}", self.replication_factor));
         if self.binary_dir.is_none() && self.slots != PRODUCTION_SLOTS {
             options = options.flag(format!("--debug.slots={}", self.slots));
+        }
+        for (name, value) in &self.storage_env {
+            options = options.env(name, value);
         }
         self.with_common_options(self.storage_flags.iter().fold(options, ServerOptions::flag))
     }

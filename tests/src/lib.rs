@@ -12,6 +12,7 @@ pub mod documents;
 pub mod hanging_disk;
 pub mod load;
 pub mod netns;
+pub mod power_cut;
 pub mod process;
 pub mod protobuf;
 pub mod release;

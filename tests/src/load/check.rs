@@ -65,6 +65,16 @@ impl Workload {
         assert_eq!(found.len(), stored_spans(&history), "found spans that were never sent");
     }
 
+    /// Returns the number of acknowledged spans that the server lacks.
+    pub fn missing_spans(&self, server: &Client) -> usize {
+        let history = self.lock_history();
+        let found = found_by_id(server, &history);
+        let stored = history.values().filter(|entry| entry.is_stored());
+        stored
+            .map(|entry| entry.spans.len() - count_present(&found, entry))
+            .sum()
+    }
+
     /// Like [`Self::check`], for a workload that retention may have dropped entirely. Returns true if it was dropped.
     ///
     /// # Panics

@@ -198,6 +198,21 @@ impl Workload {
         }
     }
 
+    /// Sends requests until stopped, and retries each of them until it is acknowledged, whatever the failure.
+    pub fn run_through_outages(&self, lane: u8, url: &str) {
+        let agent = agent();
+        for number in (0..u16::MAX).take_while(|_| self.is_running()) {
+            let (key, body) = self.next_request(lane, number);
+            while self.is_running() {
+                if let ExportOutcome::Stored = try_post(&agent, url, &body) {
+                    self.acknowledge(key);
+                    break;
+                }
+                std::thread::sleep(Duration::from_millis(100));
+            }
+        }
+    }
+
     /// Checks the span count: it must be at least the number acknowledged before the query, and at most the number sent
     /// by the time of the response. The workload may keep running. Returns false if there was no response.
     ///

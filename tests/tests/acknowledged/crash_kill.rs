@@ -4,30 +4,23 @@
 //! `VT_CRASH_ROUNDS` sets the number of kills. A failed run prints its seed; `VT_CRASH_SEED` repeats it with the same
 //! requests and flags, and as far as possible the same timing.
 
-use crate::assert_log_is_clean;
+use crate::{assert_log_is_clean, rounds, seed};
 use std::time::Duration;
 use tests::load::{self, Random, Workload};
 use tests::process::{Server, ServerOptions};
 
-const ROUNDS: u64 = 5;
+const ROUNDS: u16 = 5;
 const LANES: u8 = 3;
 
 #[test]
 fn acknowledged_spans_are_stored_exactly_once_after_kills() {
-    let number = |name: &str| std::env::var(name).ok().map(|text| text.parse().expect("a number"));
-    let rounds = number("VT_CRASH_ROUNDS").unwrap_or(ROUNDS);
-    let seed = number("VT_CRASH_SEED").unwrap_or_else(load::now);
-    println!("VT_CRASH_SEED={seed}");
+    let seed = seed();
     let dir = tempfile::tempdir().expect("temporary directory");
     let mut random = Random::new(seed);
     let mut server = options(&mut random).data_dir(dir.path()).start();
     let mut loads: Vec<Workload> = Vec::new();
-    for round in 1..=rounds {
-        let load = Workload::new(
-            seed,
-            u16::try_from(round).expect("the round fits in 16 bits"),
-            &[0, 0, 0, 0, 0, 1, 2],
-        );
+    for round in 1..=rounds(ROUNDS) {
+        let load = Workload::new(seed, round, &[0, 0, 0, 0, 0, 1, 2]);
         run_and_kill(&mut server, &load, &mut random);
         if random.below(4) == 0 {
             server.start_and_kill(Duration::from_millis(random.below(150)));
@@ -40,7 +33,7 @@ fn acknowledged_spans_are_stored_exactly_once_after_kills() {
         let load = &loads[loads.len() - 1];
         load.resend(&server, &mut random);
         load.check_by_search(&server);
-        loads[random.below(round) as usize].check_by_search(&server);
+        loads[random.below(round.into()) as usize].check_by_search(&server);
         assert_log_is_clean(&server);
     }
     server.kill();

@@ -1,6 +1,7 @@
-//! Local disk support for the span store and the Raft log: the storage error type, the space that is reserved for the
-//! next start, and the file that records the last synced position of a write-ahead log (WAL).
+//! Local disk support for the span store and the Raft log: the storage error type, durable directories, the space that
+//! is reserved for the next start, and the file that records the last synced position of a write-ahead log (WAL).
 
+pub mod directory;
 pub mod error;
 pub mod reserve;
 pub mod sync_marker_file;

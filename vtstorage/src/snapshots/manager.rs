@@ -8,10 +8,11 @@ use common_model::time::UnixNanos;
 use common_server::api::backups::BACKUP_SNAPSHOT_PREFIX;
 use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use vtstorage_disk::directory::{create_synced_directory, sync_directory};
 use vtstorage_disk::error::StorageError;
 use vtstorage_engine::store::{CheckpointContents, Engine};
 use vtstorage_raft::disk::RocksDisk;
@@ -249,14 +250,14 @@ fn prepare_staging_dir(staging_dir: &Path, path: &Path) -> io::Result<bool> {
         return Ok(true);
     }
     remove_dir_if_exists(staging_dir)?;
-    fs::create_dir_all(staging_dir).map(|()| false)
+    create_synced_directory(staging_dir).map(|()| false)
 }
 
 /// Writes the manifest durably, then renames the snapshot to its final name.
 fn commit_snapshot(manifest: &SnapshotManifest, staging_dir: &Path, path: &Path) -> io::Result<()> {
     manifest.write(staging_dir)?;
     fs::rename(staging_dir, path)?;
-    path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+    path.parent().map_or(Ok(()), sync_directory)
 }
 
 fn read_manifests(folder: &Path) -> io::Result<Vec<SnapshotManifest>> {
@@ -281,7 +282,11 @@ fn read_manifests(folder: &Path) -> io::Result<Vec<SnapshotManifest>> {
 fn delete_snapshot_dir(path: &Path, deleting: &Path) -> io::Result<bool> {
     remove_dir_if_exists(deleting)?;
     match fs::rename(path, deleting) {
-        Ok(()) => remove_dir_if_exists(deleting).map(|()| true),
+        Ok(()) => {
+            // Otherwise a power failure could bring back the snapshot, or a part of it.
+            path.parent().map_or(Ok(()), sync_directory)?;
+            remove_dir_if_exists(deleting).map(|()| true)
+        }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(error) => Err(error),
     }

@@ -6,6 +6,7 @@ use super::{
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use vtstorage_disk::directory::create_synced_directory;
 use vtstorage_engine::store::{UnusedStore, lock_directory, mark_restored};
 use vtstorage_raft::disk::RocksDisk;
 use vtstorage_raft::{BackupIdentity, enter_restored_cluster};
@@ -39,7 +40,7 @@ pub(crate) struct StagedRestore {
 impl StagedRestore {
     /// Returns `None` if the node already has data. Must be called before anything in `path` is opened.
     pub(crate) fn begin(path: &Path, mode: RestoreMode) -> io::Result<Option<Self>> {
-        fs::create_dir_all(path)?;
+        create_synced_directory(path)?;
         // Locked first, so that no store appears after the check. A node with data reports a failure when it opens it.
         let lock = lock_directory(path);
         if path.join(DATA_DIR).try_exists()? {

@@ -12,7 +12,7 @@ use crate::store::disk::summary_record::SummaryRecord;
 use crate::store::disk::{families, keys};
 use crate::store::engine::Engine;
 use crate::store::memory::view::StoreView;
-use crate::store::setup::config::{StorageConfig, WalSync};
+use crate::store::setup::config::StorageConfig;
 use crate::store::setup::environment::StoreEnvironment;
 use bytes::Bytes;
 use clap::Parser;
@@ -57,12 +57,7 @@ pub fn config(path: &Path, flags: &[&str]) -> StorageConfig {
     let all = ["test", &path, "--storage.queryThreads=1"]
         .into_iter()
         .chain(flags.iter().copied());
-    let config = TestStoreFlags::parse_from(all).storage;
-    assert_eq!(
-        config.storage_wal_sync == WalSync::Always,
-        flags.contains(&"--storage.walSync=always")
-    );
-    config
+    TestStoreFlags::parse_from(all).storage
 }
 
 /// Returns an environment whose clock is fixed at noon.

@@ -1,5 +1,5 @@
-//! Group fsync of the WAL: one sync covers all batches written since the previous one. It runs every second, or as soon
-//! as a writer waits for it.
+//! Group fsync of the WAL: one sync covers all batches written since the previous one. It runs as soon as a writer asks
+//! for it, and otherwise every second.
 
 use crate::store::control::context::StoreContext;
 use crate::store::control::signal::WorkerSignal;
@@ -13,6 +13,9 @@ use vtstorage_disk::error::StorageError;
 
 /// Time between two syncs while no writer is waiting.
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a write waits for the sync of a later one before it asks for its own.
+const MAX_SHARING_DELAY: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Debug, Default)]
 struct WalSyncProgress {
@@ -74,9 +77,26 @@ impl WalSyncer {
 
     /// Waits until the write with this ticket is durable.
     pub(crate) async fn wait_for_sync(&self, ticket: u64) -> Result<(), StorageError> {
-        let mut progress = self.progress.subscribe();
+        if self.progress.borrow().synced >= ticket {
+            return Ok(());
+        }
         self.awaited.fetch_max(ticket, Ordering::SeqCst);
         self.signal.raise();
+        self.sync_outcome(ticket).await
+    }
+
+    /// Like [`Self::wait_for_sync`], for a write that others are about to follow. Each sync costs CPU time, so it tries
+    /// to share theirs.
+    pub(crate) async fn wait_for_shared_sync(&self, ticket: u64) -> Result<(), StorageError> {
+        match tokio::time::timeout(MAX_SHARING_DELAY, self.sync_outcome(ticket)).await {
+            Ok(outcome) => outcome,
+            Err(_) => self.wait_for_sync(ticket).await,
+        }
+    }
+
+    /// Waits for the result of the first sync that covers this ticket, without asking for one.
+    async fn sync_outcome(&self, ticket: u64) -> Result<(), StorageError> {
+        let mut progress = self.progress.subscribe();
         let done = progress
             .wait_for(|progress| progress.synced >= ticket || progress.failed >= ticket)
             .await;
@@ -93,12 +113,9 @@ impl WalSyncer {
         self.progress.send_modify(end);
     }
 
-    /// Syncs the WAL if anything was written since the last sync.
+    /// Syncs the WAL, and notifies the writers that the sync covers.
     fn sync(&self) -> Result<(), StorageError> {
-        let upto = self.last_ticket.load(Ordering::SeqCst);
-        if upto == self.progress.borrow().synced {
-            return Ok(());
-        }
+        let upto = self.write_count();
         let result = self.context.rocks.sync();
         self.progress.send_modify(|progress| match &result {
             Ok(()) => progress.synced = upto,
@@ -119,7 +136,7 @@ impl WalSyncer {
                 writes = self.write_count();
             }
             if let Err(e) = self.sync_wal(is_marker_due) {
-                tracing::error!(error = %e, "cannot sync the WAL to disk: a power failure may lose acknowledged spans");
+                tracing::error!(error = %e, "cannot sync the WAL to disk");
                 self.context.counters.sync_failures.increment();
             }
         }
@@ -128,15 +145,15 @@ impl WalSyncer {
 
     /// Writes a sync marker if one is due, and syncs the WAL if the flags or a waiting writer require it.
     fn sync_wal(&self, is_marker_due: bool) -> Result<(), StorageError> {
-        let marker = if is_marker_due {
-            Some(self.markers.write_marker(&self.context.rocks, self.context.now())?)
-        } else {
-            None
-        };
-        if self.context.config.storage_wal_sync == WalSync::Off && !self.has_waiters() {
-            return Ok(());
+        let marker = is_marker_due.then(|| self.markers.write_marker(&self.context.rocks, self.context.now()));
+        // A marker has no ticket. Recording it as synced without a sync would report a loss after a power failure.
+        let has_unsynced_writes = is_marker_due || self.write_count() > self.progress.borrow().synced;
+        let is_wanted = self.context.config.storage_wal_sync != WalSync::Off || self.has_waiters();
+        if !(has_unsynced_writes && is_wanted) {
+            return marker.transpose().map(drop);
         }
+        // Waiting writers get their result even if the marker could not be written.
         self.sync()?;
-        marker.map_or(Ok(()), |marker| self.markers.record_synced(marker))
+        marker.map_or(Ok(()), |marker| self.markers.record_synced(marker?))
     }
 }

@@ -17,6 +17,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
+use vtstorage_disk::directory::create_synced_directory;
 use vtstorage_disk::error::StorageError;
 use vtstorage_disk::reserve::DiskReserve;
 use vtstorage_disk::sync_marker_file::{SyncMarkerFile, SyncMarkerRecord};
@@ -86,7 +87,7 @@ impl RocksDisk {
     }
 
     fn open_with_mode(path: &Path, reserve: Option<Arc<DiskReserve>>, mode: DBRecoveryMode) -> io::Result<Self> {
-        std::fs::create_dir_all(path)?;
+        create_synced_directory(path)?;
         let (sync_marker_file, marker) = SyncMarkerFile::open(&path.join(SYNC_MARKER_FILE))?;
         let db = loop {
             match MetaDb::open_cf_descriptors(&options(mode)?, path, column_families()) {

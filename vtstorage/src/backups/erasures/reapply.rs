@@ -18,6 +18,7 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use vtstorage_disk::directory::{create_synced_directory, sync_directory};
 use vtstorage_engine::store::Engine;
 
 impl BackupLocation {
@@ -72,11 +73,11 @@ async fn write_restored(directory: &Path, object: &ErasureObject, content: Bytes
     let path = directory.join(object.file_name());
     let directory = directory.to_owned();
     blocking(move || {
-        fs::create_dir_all(&directory)?;
+        create_synced_directory(&directory)?;
         let mut file = File::create(path)?;
         file.write_all(&content)?;
         file.sync_all()?;
-        File::open(directory)?.sync_all()
+        sync_directory(&directory)
     })
     .await
 }

@@ -17,6 +17,7 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use vtstorage_disk::directory::sync_directory;
 use vtstorage_object_storage::{BucketStore, WriterIdentity};
 
 /// Intervals between health checks of the bucket: while it is healthy, and otherwise.
@@ -63,7 +64,11 @@ pub(crate) fn load_store_name(directory: &Path, create_if_missing: bool) -> io::
     let name = format!("{:016x}", random_u64());
     let mut file = std::fs::File::create(&path).map_err(with_path)?;
     let written = file.write_all(name.as_bytes()).and_then(|()| file.sync_all());
-    written.map(|()| name).map_err(with_path)
+    // The store's objects in the bucket are found by this name.
+    written
+        .and_then(|()| sync_directory(directory))
+        .map(|()| name)
+        .map_err(with_path)
 }
 
 /// Returns a folder with a new name. Nothing is written yet.

@@ -5,6 +5,7 @@ use super::directory::DataDirectory;
 use super::rocks::RocksStore;
 use rocksdb::checkpoint::Checkpoint;
 use std::path::Path;
+use vtstorage_disk::directory::sync_directory;
 use vtstorage_disk::error::StorageError;
 
 impl RocksStore {
@@ -26,6 +27,6 @@ impl DataDirectory {
             let copied = std::fs::copy(&from, &to).and_then(|_| std::fs::File::open(&to)?.sync_all());
             copied.map_err(|e| StorageError::Directory(format!("{}: {e}", to.display())))?;
         }
-        Ok(())
+        sync_directory(target).map_err(|e| StorageError::Directory(format!("{}: {e}", target.display())))
     }
 }

@@ -22,6 +22,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use vtstorage_disk::directory::{create_synced_directory, sync_directory};
 use vtstorage_disk::error::StorageError;
 use vtstorage_disk::reserve::DiskReserve;
 
@@ -65,7 +66,7 @@ impl DataDirectory {
         if !data.join("format").exists() {
             log_new_store(path);
         }
-        fs::create_dir_all(&data).map_err(|e| directory_error(&data, &e))?;
+        create_synced_directory(&data).map_err(|e| directory_error(&data, &e))?;
         let lock = lock_directory(path)?;
         let reserve = path.join("reserve");
         let reserve = DiskReserve::open(&reserve).map_err(|e| directory_error(&reserve, &e))?;
@@ -199,7 +200,7 @@ pub(super) fn write(path: &Path, text: &str) -> Result<(), StorageError> {
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
         fs::rename(&new, path)?;
-        path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())
+        path.parent().map_or(Ok(()), sync_directory)
     });
     written.map_err(|e| file_error(path, &e))
 }

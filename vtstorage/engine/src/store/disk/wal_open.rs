@@ -89,7 +89,7 @@ fn list_log_files(path: &Path) -> io::Result<impl Iterator<Item = DirEntry>> {
 
 /// Syncs the log files directly. This works without RocksDB, because it passes each write to the operating system
 /// immediately.
-pub(super) fn sync_logs(path: &Path) -> io::Result<()> {
+pub(crate) fn sync_logs(path: &Path) -> io::Result<()> {
     for log in list_log_files(path)? {
         match File::open(log.path()) {
             // The file was deleted, so its contents are in other files by now.

@@ -37,7 +37,7 @@ async fn stored_payload_ids(hints: &HintStore, target: NodeId) -> Vec<u8> {
 
 #[tokio::test]
 async fn hints_are_kept_in_order_until_they_are_removed() {
-    for flags in [&[][..], &["--storage.walSync=always"]] {
+    for flags in [&[][..], &["--storage.walSync=interval"]] {
         let dir = tempfile::tempdir().unwrap();
         let engine = open(dir.path(), flags);
         let hints = engine.hints(LARGE_LIMIT);

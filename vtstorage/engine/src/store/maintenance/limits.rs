@@ -40,7 +40,7 @@ impl StoreInner {
         }
     }
 
-    /// Persists the limits. On a full disk, they are persisted at a later start.
+    /// Durably stores the limits. On a full disk, they are persisted at a later start.
     fn persist_limits(&self, effective: DiskUsageLimits, trash_exempt_before: Date) -> Result<(), StorageError> {
         self.trash_exempt_before.store(trash_exempt_before.0, Ordering::Release);
         let mut batch = WriteBatch::default();
@@ -51,7 +51,7 @@ impl StoreInner {
             keys::TRASH_EXEMPT_BEFORE,
             keys::sequence(trash_exempt_before.0.into()),
         );
-        match self.rocks.write(batch) {
+        match self.rocks.write(batch).and_then(|()| self.rocks.sync()) {
             Err(StorageError::DiskFull(_)) => Ok(()),
             written => written,
         }

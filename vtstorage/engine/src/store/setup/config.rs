@@ -21,9 +21,9 @@ const BYTES_PER_SEEN_REQUEST: usize = 64;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, clap::ValueEnum)]
 pub enum WalSync {
     /// Can lose spans acknowledged since the last sync. A sync starts one second after the previous one ends.
-    #[default]
     Interval,
     /// Loses nothing: a batch is acknowledged after an fsync, which all waiting batches share.
+    #[default]
     Always,
     /// Can lose whatever the operating system has not yet written to disk.
     Off,
@@ -92,11 +92,11 @@ pub struct StorageConfig {
     pub storage_min_free_disk_space_bytes: ByteSize,
 
     /// When the write-ahead log (WAL) is synced to disk. This determines how many acknowledged spans a power failure or
-    /// an operating system crash can lose. interval: every second, so about the last second is lost. always: before
-    /// each response, so nothing is lost. off: left to the operating system, usually within 30 seconds. Killing the
+    /// an operating system crash can lose. always: before each response, so nothing is lost. interval: every second,
+    /// so about the last second is lost. off: left to the operating system, usually within 30 seconds. Killing the
     /// process loses nothing in any mode. In a cluster, a node fetches lost spans from the other replicas, unless all
     /// of them lost power at the same time
-    #[arg(long = "storage.walSync", value_enum, default_value_t = WalSync::Interval)]
+    #[arg(long = "storage.walSync", value_enum, default_value_t = WalSync::Always)]
     pub storage_wal_sync: WalSync,
 
     /// Maximum time a span stays in memory before it is written to a block. Durability does not depend on it: the

@@ -31,7 +31,7 @@ fn wal_records(engine: &Engine) -> usize {
 
 #[tokio::test]
 async fn concurrent_requests_share_one_record_and_are_deduplicated_after_a_restart() {
-    for flags in [&[][..], &["--storage.walSync=always"]] {
+    for flags in [&[][..], &["--storage.walSync=interval"]] {
         let dir = tempfile::tempdir().unwrap();
         let engine = open(dir.path(), flags);
         let requests = small_requests(20);

@@ -126,7 +126,7 @@ async fn retried_request_is_stored_once_across_restarts() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn concurrent_identical_requests_are_stored_once() {
-    for flags in [&[][..], &["--storage.walSync=always"]] {
+    for flags in [&[][..], &["--storage.walSync=interval"]] {
         let dir = tempfile::tempdir().unwrap();
         let engine = open(dir.path(), flags);
         for round in 0..20 {

@@ -254,7 +254,7 @@ async fn request_stored_in_standalone_mode_is_deduplicated_in_a_cluster() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn concurrent_overlapping_parts_are_stored_once() {
-    for flags in [&[][..], &["--storage.walSync=always"]] {
+    for flags in [&[][..], &["--storage.walSync=interval"]] {
         let dir = tempfile::tempdir().unwrap();
         let engine = open(dir.path(), flags);
         let mut writers = Vec::new();

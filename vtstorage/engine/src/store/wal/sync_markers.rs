@@ -4,9 +4,10 @@
 //!
 //! A marker is an ordinary record. If it is in the WAL, so is everything that was written before it.
 
+use crate::store::disk::directory::file_error;
 use crate::store::disk::rocks::RocksStore;
 use crate::store::disk::sync_marker::WalSyncMarker;
-use crate::store::disk::wal_open::WalIntegrity;
+use crate::store::disk::wal_open::{WalIntegrity, sync_logs};
 use crate::store::disk::{families, keys};
 use crate::store::setup::config::WalSync;
 use crate::store::setup::environment::StoreEnvironment;
@@ -55,6 +56,10 @@ impl SyncMarkerWriter {
         sync: WalSync,
         environment: &StoreEnvironment,
     ) -> Result<Self, StorageError> {
+        // A killed process may have left writes unsynced. Their retries will be acknowledged as duplicates, and with
+        // little free space RocksDB keeps their logs without syncing them.
+        let data = &rocks.directory().data;
+        sync_logs(data).map_err(|error| file_error(data, &error))?;
         let last = rocks.last_sync_marker()?.map(|last| last.number);
         let writer = Self {
             follows_crash: previous.is_some_and(|record| !record.ended),

@@ -19,7 +19,6 @@ use rocksdb::WriteBatch;
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::batch::SpanBatch;
@@ -44,6 +43,9 @@ pub(super) struct WalReceipt {
     /// The ticket with which to wait for the WAL sync.
     pub(super) sync_ticket: u64,
 }
+
+/// The result of logging a request: `None` if there was nothing to store.
+pub(super) type LogResult = Result<Option<WalReceipt>, WriteError>;
 
 /// A write's wait for head memory.
 #[derive(Clone, Copy)]
@@ -80,46 +82,39 @@ impl SpanWriter {
             .await
     }
 
-    /// Runs `log` on a blocking thread, and remembers its requests as stored. Both complete even if the caller is
-    /// canceled: spans must never be stored without their request ids being remembered.
+    /// Runs `log` on a blocking thread, and acknowledges its requests. Both complete even if the caller is canceled:
+    /// spans must never be stored without their request ids being remembered.
     pub(super) async fn log_on_thread(
         self: &Arc<Self>,
         permit: FairPermits<Option<TenantId>>,
-        log: impl FnOnce(&Self) -> (Result<Option<WalReceipt>, WriteError>, DedupTicket) + Send + 'static,
+        log: impl FnOnce(&Self) -> (LogResult, DedupTicket) + Send + 'static,
     ) -> Result<(), WriteError> {
         let writer = self.clone();
-        let logged = tokio::task::spawn_blocking(move || {
-            let (logged, ticket) = log(&writer);
+        let work = tokio::task::spawn_blocking(move || {
+            let logged = log(&writer);
             drop(permit);
-            logged.map(|logged| writer.complete_write(logged, ticket))
+            logged
         });
-        match logged.await.map_err(|e| WriteError::Storage(e.to_string()))?? {
-            None => Ok(()),
-            Some(synced) => synced.await.map_err(|e| WriteError::Storage(e.to_string()))?,
-        }
+        let writer = self.clone();
+        let stored = tokio::spawn(async move {
+            let (logged, ticket) = work.await.map_err(|e| WriteError::Storage(e.to_string()))?;
+            writer.acknowledge(logged, ticket).await
+        });
+        stored.await.map_err(|e| WriteError::Storage(e.to_string()))?
     }
 
-    /// Remembers a logged request as stored. If the WAL must be synced first, returns the task that does both.
-    fn complete_write(
-        self: &Arc<Self>,
-        logged: Option<WalReceipt>,
-        ticket: DedupTicket,
-    ) -> Option<JoinHandle<Result<(), WriteError>>> {
-        let logged = logged?;
+    /// Remembers a logged request as stored, once it is as durable as configured. Until then its retries wait, so that
+    /// they are not acknowledged earlier.
+    pub(super) async fn acknowledge(&self, logged: LogResult, ticket: DedupTicket) -> Result<(), WriteError> {
+        let Some(logged) = logged? else { return Ok(()) };
         if self.context.config.storage_wal_sync == WalSync::Always {
-            return Some(tokio::spawn(self.clone().sync_and_complete_write(logged, ticket)));
+            // While writes queue for the CPUs, a later sync does not lower the throughput.
+            if self.ingest_permits.has_waiters() {
+                self.syncer.wait_for_shared_sync(logged.sync_ticket).await?;
+            } else {
+                self.syncer.wait_for_sync(logged.sync_ticket).await?;
+            }
         }
-        ticket.accept(logged.bucket);
-        None
-    }
-
-    /// Waits for the WAL sync, then remembers the request as stored.
-    async fn sync_and_complete_write(
-        self: Arc<Self>,
-        logged: WalReceipt,
-        ticket: DedupTicket,
-    ) -> Result<(), WriteError> {
-        self.syncer.wait_for_sync(logged.sync_ticket).await?;
         ticket.accept(logged.bucket);
         Ok(())
     }

@@ -6,10 +6,9 @@
 //! crash therefore leaves each request either stored and known as a duplicate, or absent, as it does without a group.
 
 use super::SpanWriter;
-use super::append::{STANDALONE_EPOCH, WalReceipt};
+use super::append::{LogResult, STANDALONE_EPOCH};
 use crate::store::control::commit_queue::QueuedWrite;
 use crate::store::memory::view::HeadBatch;
-use crate::store::setup::config::WalSync;
 use crate::store::wal::dedup::DedupTicket;
 use common_model::otlp::view::resource_spans;
 use common_model::span::detached_events::DETACHED_EVENT_KIND;
@@ -21,9 +20,6 @@ use vtstorage_disk::error::StorageError;
 
 /// Requests up to this size are committed in groups. That is about 30 spans.
 pub(super) const MAX_GROUPED_BYTES: usize = 16 << 10;
-
-/// The result of logging a request: `None` if there was nothing to store.
-type LogResult = Result<Option<WalReceipt>, WriteError>;
 
 impl SpanWriter {
     /// Stores a small request together with those that arrive at about the same time.
@@ -88,16 +84,6 @@ impl SpanWriter {
             results.push(self.acknowledge(logged, ticket).await);
         }
         Ok(results)
-    }
-
-    /// Remembers a logged request as stored, once it is as durable as configured. One fsync covers the whole group.
-    pub(super) async fn acknowledge(&self, logged: LogResult, ticket: DedupTicket) -> Result<(), WriteError> {
-        let Some(logged) = logged? else { return Ok(()) };
-        if self.context.config.storage_wal_sync == WalSync::Always {
-            self.syncer.wait_for_sync(logged.sync_ticket).await?;
-        }
-        ticket.accept(logged.bucket);
-        Ok(())
     }
 
     /// Logs requests that are sorted by tenant, in one record per tenant where possible. Returns a result for each.

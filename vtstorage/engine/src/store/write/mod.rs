@@ -7,7 +7,8 @@
 //! 2. The message is decoded, so that nothing unreadable enters the WAL.
 //! 3. One commit writes the record and the request ids to the WAL.
 //! 4. The spans enter the open head, where they supersede earlier records.
-//! 5. The write is acknowledged.
+//! 5. The WAL is synced, by one sync for all concurrent writes (`wal_sync`).
+//! 6. The write is acknowledged.
 //!
 //! A client disconnect does not interrupt these steps. Small writes go through them in groups (`group_commit`,
 //! `replica_group`).
