@@ -365,12 +365,6 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has rejected whole requests ({{ $labels.reason }}), and their spans are lost. Find the client in the log."
           runbook: docs/runbooks.md#vtrequestslost
-      - alert: VtAcknowledgedSpansDropped
-        expr: increase(vt_closed_day_spans_dropped_total[1h]) > 0 or increase(vt_rows_expired_total[1h]) > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} has dropped acknowledged spans, because their partition had become read-only or had expired."
-          runbook: docs/runbooks.md#vtacknowledgedspansdropped
       - alert: VtWalIncomplete
         # Nodes that crashed together repair each other, but all may lack the same spans.
         expr: >-
@@ -387,6 +381,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has dropped acknowledged LLM messages that it could not attach to their spans."
           runbook: docs/runbooks.md#vtllmeventsdropped
+      - alert: VtLlmEventsThrottled
+        expr: increase(vt_genai_events_throttled_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} rejects LLM messages, because too many are waiting for their spans."
+          runbook: docs/runbooks.md#vtllmeventsthrottled
       - alert: VtWritesStalled
         expr: vt_writes_stalled == 1
         for: 1m

@@ -678,25 +678,10 @@ tests:
   - name: a single loss of acknowledged data alerts for an hour
     interval: 1m
     input_series:
-      - {series: 'vt_closed_day_spans_dropped_total{job="vt",instance="s1"}', values: '0x9 1x90'}
-      - {series: 'vt_closed_day_spans_dropped_total{job="vt",instance="s3"}', values: '5x100'}
-      - {series: 'vt_rows_expired_total{job="vt",instance="s2"}', values: '0x9 1x90'}
       - {series: 'vt_last_wal_loss_timestamp_seconds{job="vt",instance="s1"}', values: '_x10 600x90'}
       - {series: 'vt_last_wal_loss_timestamp_seconds{job="vt",instance="s2"}', values: '0x100'}
       - {series: 'vt_genai_events_dropped_total{job="vt",instance="s1"}', values: '0x9 1x90'}
     alert_rule_test:
-      - eval_time: 15m
-        alertname: VtAcknowledgedSpansDropped
-        exp_alerts:
-          - exp_labels: {severity: warning, job: vt, instance: s1}
-            exp_annotations:
-              summary: "s1 has dropped acknowledged spans, because their partition had become read-only or had expired."
-              runbook: docs/runbooks.md#vtacknowledgedspansdropped
-          - exp_labels: {severity: warning, job: vt, instance: s2}
-            exp_annotations:
-              summary: "s2 has dropped acknowledged spans, because their partition had become read-only or had expired."
-              runbook: docs/runbooks.md#vtacknowledgedspansdropped
-      - {eval_time: 80m, alertname: VtAcknowledgedSpansDropped, exp_alerts: []}
       - eval_time: 15m
         alertname: VtWalIncomplete
         exp_alerts:
@@ -713,6 +698,20 @@ tests:
               summary: "s1 has dropped acknowledged LLM messages that it could not attach to their spans."
               runbook: docs/runbooks.md#vtllmeventsdropped
       - {eval_time: 80m, alertname: VtLlmEventsDropped, exp_alerts: []}
+
+  - name: a full buffer of LLM messages alerts while it rejects some
+    interval: 1m
+    input_series:
+      - {series: 'vt_genai_events_throttled_total{job="vt",instance="s1"}', values: '0x9 1x90'}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: VtLlmEventsThrottled
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s1}
+            exp_annotations:
+              summary: "s1 rejects LLM messages, because too many are waiting for their spans."
+              runbook: docs/runbooks.md#vtllmeventsthrottled
+      - {eval_time: 30m, alertname: VtLlmEventsThrottled, exp_alerts: []}
 
   - name: a WAL loss in a cluster alerts only if several nodes have one
     interval: 1m

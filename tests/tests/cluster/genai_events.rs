@@ -1,6 +1,7 @@
 //! LLM messages arrive as log records: before or after their span, through another insert node, and while a node is
 //! down. Each becomes a masked event of its span on all replicas, and never a span of its own.
 
+use super::node_join::fast_rebalancing_layout;
 use serde_json::{Value, json};
 use std::fs;
 use tests::cluster::{ClusterLayout, acquire_cluster_permit};
@@ -107,5 +108,45 @@ fn events_are_joined_on_all_replicas_including_one_that_was_down() {
             .try_get_complete("/select/logsql/query?query=*")
             .is_some()
     });
+    assert_joined(&cluster.select[0]);
+}
+
+#[test]
+fn events_and_spans_are_joined_although_their_slots_move_in_between() {
+    let _turn = acquire_cluster_permit();
+    let layout = ClusterLayout {
+        storage: 1,
+        ..fast_rebalancing_layout().replication_factor(1)
+    };
+    let mut cluster = layout.clone().start();
+    cluster.wait("all nodes are known to run this release", || {
+        send_message(&cluster.insert[0], u8::MAX, "hello").0 == 200
+    });
+    send_halves(&cluster.insert[0], 0, "my parcel");
+    cluster.wait("the metric shows the waiting events", || {
+        cluster.storage[0].metric("vt_genai_events_waiting_bytes") > Some(0.0)
+    });
+    cluster.admin_request("/cluster/transfers/pause", &Value::Null);
+    cluster.join(&layout);
+    cluster.wait_in_sync();
+    let former_owner = cluster.storage[0].http_addr().to_string();
+    cluster.admin_request("/cluster/drain", &json!({ "node": former_owner }));
+    cluster.wait("the former owner has handed over its events", || {
+        cluster.storage[0].metric("vt_genai_events_waiting_bytes") == Some(0.0)
+    });
+    send_halves(&cluster.insert[0], 1, "my parcel");
+    cluster.wait("events have reached the spans on the former owner", || {
+        let trace = |trace| cluster.select[0].get(&format!("/select/jaeger/api/traces/{trace:x}")).1;
+        (1..=TRACES).all(|number| trace(number).contains("my parcel"))
+    });
+    assert_joined(&cluster.select[0]);
+    cluster.admin_request("/cluster/transfers/resume", &Value::Null);
+    cluster.wait(
+        "the new owner has all spans, and only the orphaned message waits",
+        || {
+            let new_owner = &cluster.storage[1];
+            new_owner.metric("vt_genai_events_waiting_bytes") == Some(2_048.0)
+        },
+    );
     assert_joined(&cluster.select[0]);
 }

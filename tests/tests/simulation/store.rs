@@ -33,7 +33,9 @@ use vtstorage::hints::HintQueue;
 use vtstorage_disk::error::StorageError;
 use vtstorage_engine::leaf::ExportStream;
 use vtstorage_engine::replicas::ReplicaStore;
-use vtstorage_engine::store::{CorruptPart, DiscardCursor, DiscardProgress, DiscardStep, ForeignRowSearch, Hint};
+use vtstorage_engine::store::{
+    CorruptPart, DiscardCursor, DiscardProgress, DiscardStep, ForeignRowSearch, Hint, WriteExemptions,
+};
 use vtstorage_raft::LocalStore;
 
 /// The day of all spans, and the current day of a correct clock.
@@ -456,8 +458,18 @@ impl ReplicaStore for SimStore {
         self.store_spans(write, slots, placement).await
     }
 
-    async fn write_urgent(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
-        self.with_space(SimSpace::admit_urgent)?;
+    async fn write_exempt(
+        &self,
+        write: ReplicaWrite,
+        slots: u16,
+        placement: &Placement,
+        exemptions: WriteExemptions,
+    ) -> Result<(), WriteError> {
+        if exemptions.min_free_space {
+            self.with_space(SimSpace::admit_urgent)?;
+        } else {
+            self.admit()?;
+        }
         self.store_spans(write, slots, placement).await
     }
 

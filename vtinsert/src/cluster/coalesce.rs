@@ -32,6 +32,8 @@ pub(super) struct CoalesceKey {
     pub purpose: WritePurpose,
     pub tenant: TenantId,
     pub epoch: Epoch,
+    /// Set for a request with detached events. Nodes reject those at limits that must not affect other requests.
+    pub sole_request: Option<RequestId>,
 }
 
 /// Tells the receiving nodes how to store a message.

@@ -105,8 +105,7 @@ fn earlier_epochs_are_sealed(state: &ClusterState) -> bool {
 /// True if all nodes of the previous placement are still members and its epoch may still be open.
 fn is_usable(previous: &ClusterState, newest: &ClusterState) -> bool {
     let mut owners = previous.placement.slots.iter().filter_map(|history| history.last());
-    // Once partitions have been reopened, storage nodes would silently drop spans for them that are written under the
-    // old epoch.
+    // Once partitions have been reopened, the old epoch would still reject their spans.
     let was_reopened = newest.downsampling.closed_before() < previous.downsampling.closed_before();
     !was_reopened
         && previous.epoch > newest.sealed

@@ -11,6 +11,7 @@
 mod bypass;
 mod coalesce;
 mod config;
+mod contents;
 mod epoch_switch;
 mod full_disks;
 mod health;

@@ -2,6 +2,7 @@
 
 use super::coalesce::{CoalesceKey, MAX_PART_BYTES, NodeWriteResults, QueuedPart, WriteCoalescer, WritePurpose};
 use super::config::ReplicationConfig;
+use super::contents::{find_day_before, has_detached_events};
 use super::epoch_switch::{EpochSwitch, WritePlacement};
 use super::outcomes::{ReplicaOutcome, ReplicationVerdict, evaluate_outcomes, fully_stored_slots};
 use super::peers::StoragePeers;
@@ -101,6 +102,12 @@ impl ReplicatedSink {
             } = self
                 .epoch_switch
                 .choose(self.state()?, first_attempt.clone(), unplaced.is_some(), Instant::now());
+            // The request was validated under an earlier state. Its retry is validated again, and gets a partial success.
+            if let Some(day) = find_day_before(&batch.otlp, state.downsampling.closed_before()) {
+                return Err(WriteError::Unavailable(format!(
+                    "partition {day} has just become read-only and accepts no more spans"
+                )));
+            }
             ack_after = ack_after.max(placement_ack_after);
             let mut route = self.routing_table(&state)?;
             if let Some(unplaced) = &unplaced {
@@ -162,12 +169,14 @@ impl ReplicatedSink {
         purpose: WritePurpose,
         route: Arc<RoutingTable>,
     ) -> Result<Vec<QueuedPiece>, WriteError> {
+        let sole_request = has_detached_events(&batch.otlp).then_some(batch.request_id);
         let push = |piece: RequestPiece| {
             let key = CoalesceKey {
                 nodes: piece.group.clone(),
                 purpose,
                 tenant: batch.tenant,
                 epoch,
+                sole_request,
             };
             let part = QueuedPart {
                 id: batch.request_id,

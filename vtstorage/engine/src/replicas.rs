@@ -5,7 +5,9 @@ mod repair;
 pub use repair::RepairableStore;
 
 use crate::leaf::{ExportStream, Leaf};
-use crate::store::{DiscardCursor, DiscardProgress, DiscardStep, Engine, ForeignRowSearch, StepFilter};
+use crate::store::{
+    DiscardCursor, DiscardProgress, DiscardStep, Engine, ForeignRowSearch, StepFilter, WriteExemptions,
+};
 use bytes::Bytes;
 use common_cluster::{
     ClusterState, Extent, NodeResponseStream, Placement, PullItemStream, PullScope, ReplicaWrite, Slot, SlotDigest,
@@ -26,16 +28,21 @@ pub trait ReplicaStore: RepairableStore {
     /// `slots` is the cluster's number of slots.
     ///
     /// # Errors
-    /// The same as [`common_cluster::StorageNode::write`], except that the epoch is never rejected.
+    /// The same as [`common_cluster::StorageNode::write`], except that the epoch is not checked.
+    /// [`WriteError::StaleEpoch`] means that the store would drop some of the spans: see [`WriteExemptions::expiry`].
     async fn write(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError>;
 
-    /// Like [`Self::write`], but also succeeds on a disk that has only just become too full for other writes.
+    /// Like [`Self::write`], without some of its checks.
     ///
     /// # Errors
     /// The same as [`Self::write`].
-    async fn write_urgent(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
-        self.write(write, slots, placement).await
-    }
+    async fn write_exempt(
+        &self,
+        write: ReplicaWrite,
+        slots: u16,
+        placement: &Placement,
+        exemptions: WriteExemptions,
+    ) -> Result<(), WriteError>;
 
     /// Stores spans that another node has exported, unchanged. The write's request ids are never used by client
     /// requests.
@@ -156,6 +163,9 @@ pub trait ReplicaStore: RepairableStore {
     /// been applied.
     fn apply_state(&self, _state: &ClusterState) {}
 
+    /// Applies the retention and the tiering of a cluster state, unless a later state has been applied.
+    fn follow_stored_days(&self, _state: &ClusterState) {}
+
     /// Returns how much of the space that spans may use is taken, including by foreign rows. A full disk has 100.
     fn used_percent(&self) -> u64;
 
@@ -192,6 +202,10 @@ impl ReplicaStore for Engine {
         self.follow_placement(state);
     }
 
+    fn follow_stored_days(&self, state: &ClusterState) {
+        Self::follow_stored_days(self, state);
+    }
+
     fn store_stats(&self) -> Option<StoreStats> {
         Some(Self::summary(self))
     }
@@ -217,8 +231,14 @@ impl ReplicaStore for Engine {
         self.write_replica(write, slots, placement).await
     }
 
-    async fn write_urgent(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
-        Self::write_urgent(self, write, slots, placement).await
+    async fn write_exempt(
+        &self,
+        write: ReplicaWrite,
+        slots: u16,
+        placement: &Placement,
+        exemptions: WriteExemptions,
+    ) -> Result<(), WriteError> {
+        Self::write_exempt(self, write, slots, placement, exemptions).await
     }
 
     async fn write_transferred(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {

@@ -17,7 +17,6 @@ use common_cluster::{
     RemoteWriteLease, ReplicaWrite, SpanPullRequest, StorageNode, StoreStats,
 };
 use common_macros::boxed_async;
-use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_plan::contract::{QueryContext, QueryError, WriteError};
 use common_plan::wire::WireSchema;
@@ -29,6 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use vtstorage_engine::replicas::ReplicaStore;
+use vtstorage_engine::store::WriteExemptions;
 use vtstorage_raft::{ClusterNode, HintPermit, PeerError};
 
 /// Maximum time that a write or query waits for the cluster state that it was planned with.
@@ -146,6 +146,31 @@ impl LocalNode {
         Ok((state, guard))
     }
 
+    /// Stores a write. If the store would drop some of its spans as too old, the newest cluster state decides that: the
+    /// sender may have accepted them under a state that this node has not received yet.
+    async fn store(
+        &self,
+        write: ReplicaWrite,
+        state: &ClusterState,
+        mut exemptions: WriteExemptions,
+    ) -> Result<(), WriteError> {
+        let replicas = &self.replicas;
+        let slots = state.settings.slots;
+        match replicas
+            .write_exempt(write.clone(), slots, &state.placement, exemptions)
+            .await
+        {
+            Err(WriteError::StaleEpoch(_)) => {}
+            stored => return stored,
+        }
+        let newest = self.cluster.newest_state().await;
+        let newest = newest.map_err(|error| WriteError::Unavailable(error.to_string()))?;
+        replicas.apply_state(&newest);
+        replicas.follow_stored_days(&newest);
+        exemptions.expiry = true;
+        replicas.write_exempt(write, slots, &state.placement, exemptions).await
+    }
+
     async fn store_hint(&self, target: NodeId, write: ReplicaWrite, permit: HintPermit) -> Result<(), WriteError> {
         let state = self.state()?;
         // Check this only now that the state has the stale marker: if the marker was set after the epoch was sealed,
@@ -261,8 +286,7 @@ impl StorageNode for LocalNode {
             return Err(WriteError::StaleEpoch(write.epoch.0));
         }
         self.written_bytes.add(write.length.into());
-        let replicas = &self.replicas;
-        let stored = replicas.write(write, state.settings.slots, &state.placement).await;
+        let stored = self.store(write, &state, WriteExemptions::default()).await;
         drop(guard);
         stored
     }
@@ -373,28 +397,18 @@ impl PeerNode for LocalNode {
             let reason = "the disk that this write was addressed to is lost".to_owned();
             return Err(WriteError::Unavailable(reason));
         }
-        // The write's epoch may have made a partition read-only.
-        if state.epoch < write.epoch
-            && (state.downsampling.rules.is_some() || state.downsampling.closed_before() > Date::MIN)
-        {
-            return Err(WriteError::Unavailable(
-                "this node has not caught up with the cluster state".to_owned(),
-            ));
-        }
         self.replicas.apply_state(&state);
-        let replicas = &self.replicas;
-        if holds_unreadable_spans(&state, self.cluster.id()) {
+        let exemptions = WriteExemptions {
             // Disks that fill up at the same moment can make all replicas of a slot stale. One of them has to catch up
             // before the slot can be read, or moved to a node with free space.
-            replicas
-                .write_urgent(write, state.settings.slots, &state.placement)
-                .await?;
-        } else {
-            replicas.write(write, state.settings.slots, &state.placement).await?;
-        }
+            min_free_space: holds_unreadable_spans(&state, self.cluster.id()),
+            event_limits: true,
+            expiry: false,
+        };
+        self.store(write, &state, exemptions).await?;
         // Sync before responding, because the hint is deleted afterwards. If this host then lost the spans, other
         // replicas could not tell that they arrived here recently: they have had them for a long time.
-        Ok(replicas.sync().await?)
+        Ok(self.replicas.sync().await?)
     }
 
     async fn hints_for(&self, target: NodeId) -> Result<HintCount, WriteError> {

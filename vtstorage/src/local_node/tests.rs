@@ -6,14 +6,14 @@ use crate::lifecycle::LocalMetadataStore;
 use crate::local_node::hint_recipient_lookup;
 use crate::snapshots::SnapshotManager;
 use common_cluster::{ClusterCommand, RequestPart, Slot, SlotSet, TransferSpec};
-use common_cluster::{ErasureChange, ErasureId, ErasureRequest, Extent, ExtentRange, PullScope};
+use common_cluster::{ErasureChange, ErasureId, ErasureRequest, Extent, ExtentRange, PullScope, TieringState};
 use common_model::date::Date;
 use common_model::erasure::ErasureTarget;
 use common_model::ids::{Epoch, RequestId, TenantId};
 use common_model::time::UnixNanos;
 use common_plan::query::{CatalogQuery, QueryPlan};
 use std::collections::BTreeSet;
-use vtstorage_engine::store::testing::{assert_contains_exactly, message, open, spans, trace_id};
+use vtstorage_engine::store::testing::{TODAY, assert_contains_exactly, message, open, spans, trace_id};
 use vtstorage_raft::testing::{new_member, single_node_cluster};
 
 /// Builds a write of ten spans, as another node sends it.
@@ -259,6 +259,55 @@ async fn write_for_a_lost_disk_is_not_stored_under_an_epoch_that_is_never_read()
     );
     recipients(cluster.id()).unwrap().deliver(hint).await.unwrap();
     assert_eq!(engine.epochs(), BTreeSet::from([state.epoch]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn spans_are_kept_although_the_store_has_not_learned_of_a_longer_retention_or_a_reopening() {
+    let cluster = Arc::new(single_node_cluster().await);
+    let state = wait_for_state(&cluster, |state| state.today.is_some()).await;
+    for (is_hint, is_reopened) in [(false, false), (false, true), (true, false), (true, true)] {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = open(dir.path(), &[]);
+        let local = LocalNode::new(engine.clone(), engine.hints(1 << 20), cluster.clone(), Duration::ZERO);
+        if is_reopened {
+            engine.retain_from(Date::MIN, None);
+            engine.follow_tiering(Arc::new(TieringState {
+                first_day_on_disk: TODAY + 1,
+                ..TieringState::default()
+            }));
+        } else {
+            engine.retain_from(TODAY + 1, None);
+        }
+        let write = replica_write(1, state.epoch, state.settings.slots);
+        if is_hint {
+            local.deliver_hint(write).await.unwrap();
+        } else {
+            local.write(write).await.unwrap();
+        }
+        engine.force_flush().await.unwrap();
+        engine.follow_stored_days(&cluster.state().unwrap());
+        assert_contains_exactly(&engine.view(), spans(0, 10, 1));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn hint_with_expired_spans_is_accepted() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    let cluster = Arc::new(single_node_cluster().await);
+    let local = LocalNode::new(engine.clone(), engine.hints(1 << 20), cluster.clone(), Duration::ZERO);
+    let state = cluster.state().unwrap();
+    engine.follow_stored_days(&ClusterState {
+        version: u64::MAX,
+        oldest_day: TODAY + 1,
+        today: None,
+        ..ClusterState::clone(&state)
+    });
+    local
+        .deliver_hint(replica_write(1, state.epoch, state.settings.slots))
+        .await
+        .unwrap();
+    assert_contains_exactly(&engine.view(), []);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -398,7 +398,9 @@ impl NodeComponents {
         tasks.spawn(confirmation.confirm_in_cluster(metadata.clone(), explicit_flags));
         let bytes_per_second = config.hints.cluster_hint_bytes_per_second.bytes();
         Ok(Self {
-            transfers: transfers.with_wal_repair(engine.clone()),
+            transfers: transfers
+                .with_wal_repair(engine.clone())
+                .with_event_forwarding(engine.clone()),
             metadata,
             services,
             delivery: HintDelivery::start(
@@ -527,13 +529,7 @@ async fn propagate_cluster_state(
         let state = states.borrow_and_update().clone();
         if let Some(state) = state {
             local.on_state_applied(&state);
-            engine.follow_retention(
-                state.oldest_day,
-                state.trash.clone(),
-                state.tenants.clone(),
-                state.today,
-            );
-            engine.follow_tiering(state.tiering.clone());
+            engine.follow_stored_days(&state);
             credentials.rebind(state.cluster);
             credentials.set_members_key(state.members_key.as_ref());
             settings_logger.log_changes(&state, cluster.id(), flags, &engine);

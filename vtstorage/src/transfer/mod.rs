@@ -11,6 +11,7 @@
 //! | `step`, `batch` | One step of a transfer, and several at once |
 //! | `rate`, `throttle`, `space`, `progress` | The limits on speed and disk space, and the metrics of waiting work |
 //! | `garbage`, `foreign_slots`, `gc_progress` | Count or drop the spans that have moved to other nodes |
+//! | `event_forwarding` | Sends the detached events that wait for their span to other replicas |
 //! | `anti_entropy` | Fetches the spans of a partition that this node lacks |
 //! | `verification`, `verification_schedule` | Compares all replicas, and decides when |
 //! | `block_repair`, `wal_repair` | Replace spans that were lost from corrupt blocks, or from the WAL |
@@ -23,6 +24,7 @@ mod config;
 mod context;
 mod cursor;
 mod error;
+mod event_forwarding;
 mod foreign_slots;
 mod garbage;
 mod gc_progress;

@@ -7,6 +7,7 @@ use super::config::TransferConfig;
 use super::context::{PeerLookup, TransferContext};
 use super::cursor::TransferCursor;
 use super::error::TransferError;
+use super::event_forwarding::EventForwardingJob;
 use super::garbage::ReplicaGcJob;
 use super::gc_progress::ReplicaGcProgress;
 use super::metrics::TransferMetrics;
@@ -87,6 +88,13 @@ impl TransferWorker {
     pub fn with_wal_repair(mut self, engine: Arc<Engine>) -> Self {
         let repair = LostWalRepair::new(self.context.clone(), engine);
         self.tasks.push(self.context.spawn_job(repair));
+        self
+    }
+
+    /// Also starts the task that sends waiting detached events to the other replicas of their slots.
+    pub fn with_event_forwarding(mut self, engine: Arc<Engine>) -> Self {
+        let forwarding = EventForwardingJob::new(self.context.clone(), engine);
+        self.tasks.push(self.context.spawn_job(forwarding));
         self
     }
 

@@ -2,7 +2,11 @@
 
 use super::memory::{CallKind, MemoryCluster};
 use super::{batch, sink};
-use common_plan::contract::SpanSink as _;
+use common_model::ids::{RequestId, TenantId, TraceId};
+use common_model::otlp::encode::protobuf;
+use common_model::span::Span;
+use common_model::span::detached_events::DETACHED_EVENT_KIND;
+use common_plan::contract::{BatchWrite, SpanSink as _};
 use futures::future::join_all;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -34,4 +38,24 @@ async fn wait_does_not_grow_for_a_lone_request() {
     let (messages, longest) = send_every(Duration::from_millis(10), 30).await;
     assert_eq!(messages, 30);
     assert!(longest < Duration::from_millis(10), "{longest:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn detached_events_share_no_message_with_other_requests() {
+    let cluster = MemoryCluster::new(1, 1);
+    let sink = sink(&cluster);
+    let event = Span {
+        trace_id: TraceId([1; 16]),
+        kind: DETACHED_EVENT_KIND,
+        ..Span::default()
+    };
+    let events = |id| BatchWrite {
+        tenant: TenantId::default(),
+        request_id: RequestId(id),
+        otlp: protobuf([&event]).into(),
+    };
+    let requests = [batch(1, 1), events(1), batch(2, 1), events(2)];
+    let results = join_all(requests.map(|request| sink.write(request))).await;
+    assert!(results.iter().all(Result::is_ok), "{results:?}");
+    assert_eq!(cluster.calls(CallKind::Write), 3);
 }

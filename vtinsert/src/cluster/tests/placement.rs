@@ -3,7 +3,8 @@
 use super::faults::{busy, down};
 use super::memory::{CallFault, CallKind, MemoryCluster};
 use super::{batch, sink};
-use common_cluster::{Incarnation, NodeId};
+use common_cluster::{DownsamplingState, Incarnation, NodeId};
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use common_plan::contract::{SpanSink as _, WriteError};
 use std::sync::Arc;
@@ -33,6 +34,26 @@ async fn write_to_a_closed_epoch_is_retried_under_the_next() {
     };
     assert!((1..=3).flat_map(epochs).all(|epoch| epoch == next));
     assert_eq!(cluster.calls(CallKind::Mark), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn spans_are_not_sent_under_an_epoch_in_which_their_partition_is_read_only() {
+    for is_view_outdated in [false, true] {
+        let cluster = MemoryCluster::new(3, 2);
+        *cluster.frozen.lock() = is_view_outdated.then(|| Arc::new(cluster.state.lock().clone()));
+        cluster.next_epoch();
+        cluster.update_state(|state| state.downsampling = DownsamplingState::with_closed_before(Date(1)).into());
+        for node in cluster.nodes.values() {
+            *node.closed_epoch.lock() = Epoch(1);
+        }
+        let rejected = sink(&cluster).write(batch(1, 50)).await;
+        assert!(
+            matches!(&rejected, Err(WriteError::Unavailable(reason)) if reason.contains("read-only")),
+            "{rejected:?}"
+        );
+        assert!(cluster.nodes.values().all(|node| node.stored.lock().is_empty()));
+        assert_eq!(cluster.calls(CallKind::Hint), 0);
+    }
 }
 
 #[tokio::test(start_paused = true)]

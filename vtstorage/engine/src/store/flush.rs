@@ -133,7 +133,7 @@ impl Flusher {
         self.context.hit_failpoint(Failpoint::FlushSealed)?;
         // Encoding takes most of the CPU time. It runs without the lock, so merges and partition drops need not wait
         // for it.
-        let (blocks, lineage, expired) = self.encode_head(head)?;
+        let (blocks, lineage) = self.encode_head(head)?;
         // Held from copying the partitions until queries see the changed copy. Otherwise the copy could undo a
         // concurrent merge, or the partition that the chunks are written to could be dropped.
         let commit = self.blocks.lock_commit();
@@ -143,7 +143,6 @@ impl Flusher {
         let committed = written.and_then(|()| self.commit_flush(head, &partitions, &new));
         let changes = committed.inspect_err(|e| self.blocks.abort_blocks(&new, e))?;
         self.context.hit_failpoint(Failpoint::FlushCommitted)?;
-        self.context.counters.expired_rows.add(expired);
         // Applied after the commit, because names that are not on disk would be lost at the next start. Applied before
         // queries see the blocks, because a service that is not in the catalog could not be found.
         for (catalog, change) in changes {
@@ -169,16 +168,15 @@ impl Flusher {
         self.context.hit_failpoint(Failpoint::FlushDone)
     }
 
-    /// Encodes the blocks of a head. Also returns the number of spans that were dropped because they expired before the
-    /// flush, typically during long downtime.
-    fn encode_head(&self, head: &SealedHead) -> Result<(Vec<EncodedBlock>, RowLineage, u64), StorageError> {
+    /// Encodes the blocks of a head, without those of partitions that have expired or left the disk since their spans
+    /// arrived.
+    fn encode_head(&self, head: &SealedHead) -> Result<(Vec<EncodedBlock>, RowLineage), StorageError> {
         let mut sources = BlockSources::default();
         head.list.iter().for_each(|batch| sources.add_head(batch));
-        let (blocks, lineage) = sources.encode(&self.context.block_options())?;
+        let (mut blocks, lineage) = sources.encode(&self.context.block_options())?;
         let first_day = self.retained_days.first_day_on_disk();
-        let (kept, expired): (Vec<_>, Vec<_>) = blocks.into_iter().partition(|block| block.day >= first_day);
-        let expired_rows = expired.iter().map(|block| u64::from(block.header.rows)).sum();
-        Ok((kept, lineage, expired_rows))
+        blocks.retain(|block| block.day >= first_day);
+        Ok((blocks, lineage))
     }
 
     /// Writes the chunks of blocks, for a limited number of partitions at a time to bound their memtables. A block is

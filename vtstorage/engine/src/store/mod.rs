@@ -82,6 +82,7 @@ mod tests;
 
 pub use blocks::BlockFinder;
 pub use control::background;
+pub use control::pending_events::PendingEventEntry;
 pub use control::query_cpu::{CpuAccount, FilterValueHashes};
 pub(crate) use dedup::DuplicateCandidate;
 pub(crate) use digest_records::{DigestGroup, DigestRecord, DigestRecords};
@@ -117,4 +118,4 @@ pub use span_codec::RowEdits;
 pub use standalone::{UNLIMITED_RETENTION, UnusedStore};
 pub(crate) use step_filter::StepFilter;
 pub use usage::{StoredBytes, UsageMeter};
-pub use write::restrict_to_slots;
+pub use write::{WriteExemptions, restrict_to_slots};

@@ -5,9 +5,9 @@ mod faults;
 use super::DownsamplingService;
 use crate::lifecycle::metadata_store::LocalMetadataStore;
 use common_cluster::{
-    ClusterState, DownsamplingAdmin as _, DownsamplingRequest, DownsamplingStage, DownsamplingState, Extent, Placement,
-    ReadOnlyBoundary, ReplicaWrite, RequestPart, RetentionRule, RetentionRules, RuleTenants, SlotSet, TenantChange,
-    TenantPolicy,
+    ClusterState, DownsamplingAdmin as _, DownsamplingAttempt, DownsamplingRequest, DownsamplingStage,
+    DownsamplingState, Extent, Placement, ReadOnlyBoundary, ReplicaWrite, RequestPart, RetentionRule, RetentionRules,
+    RuleTenants, SlotSet, TenantChange, TenantPolicy,
 };
 use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, SpanId, TenantId, TraceId};
@@ -529,21 +529,22 @@ async fn undo_does_not_restore_spans_past_a_tenants_retention() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn epoch_of_a_write_decides_whether_its_partition_is_read_only() {
+async fn replica_keeps_spans_of_a_read_only_partition_until_a_job_reaches_it_and_then_rejects_them() {
     let dir = tempfile::tempdir().unwrap();
     let service = open(dir.path(), FailpointConfig::default());
-    let from = Epoch(2);
-    let before = DAY;
-    let downsampling = DownsamplingState {
-        read_only_boundaries: vec![ReadOnlyBoundary { from, before }],
+    let engine = &service.engine;
+    let closed = DownsamplingState {
+        read_only_boundaries: vec![ReadOnlyBoundary {
+            from: Epoch(2),
+            before: DAY,
+        }],
         ..DownsamplingState::default()
     };
-    service.engine.apply_downsampling_state(1, &downsampling.into());
-    // The first trace of each write belongs to a read-only partition. Hints arrive in any order.
-    for (epoch, traces) in [(2, [0, 4]), (1, [3, 7])] {
-        let otlp = protobuf(&traces.map(|trace| span(trace, 0)));
+    // The first trace of each write belongs to the read-only partition.
+    let write = async |epoch: u32, trace: u64| {
+        let otlp = protobuf(&[span(trace, 0), span(trace + 1, 0)]);
         let part = RequestPart {
-            id: RequestId(epoch.into()),
+            id: RequestId(trace.into()),
             slots: SlotSet::all(16),
             bytes: otlp.len() as u32,
         };
@@ -555,12 +556,34 @@ async fn epoch_of_a_write_decides_whether_its_partition_is_read_only() {
             payload: otlp.into(),
             compressed: false,
         };
-        let placement = Placement::default();
-        service.engine.write_replica(write, 16, &placement).await.unwrap();
+        engine.write_replica(write, 16, &Placement::default()).await
+    };
+    engine.apply_downsampling_state(1, &closed.clone().into());
+    write(2, 0).await.unwrap();
+
+    let jobs: [fn(&mut DownsamplingState); 3] = [
+        |state| {
+            state.current_attempt = Some(DownsamplingAttempt {
+                day: DAY - 1,
+                attempt: 1,
+                awaited: Default::default(),
+                tallies: Default::default(),
+                next_day: DAY,
+                differs: None,
+            })
+        },
+        |state| state.processed_before = DAY,
+        |state| state.tiered_before = DAY,
+    ];
+    for (version, reach) in (2..).zip(jobs) {
+        let mut reached = closed.clone();
+        reach(&mut reached);
+        engine.apply_downsampling_state(version, &reached.into());
+        let rejected = write(2, 3).await;
+        assert!(matches!(rejected, Err(WriteError::Overloaded { .. })), "{rejected:?}");
     }
-    let traces: Vec<TraceId> = visible_spans(&service.engine)
-        .into_iter()
-        .map(|entry| entry.1)
-        .collect();
-    assert_eq!(traces, [3, 4, 7].map(trace_id));
+    // A hint of the earlier epoch, in which the partition was writable.
+    write(1, 6).await.unwrap();
+    let traces: Vec<TraceId> = visible_spans(engine).into_iter().map(|entry| entry.1).collect();
+    assert_eq!(traces, [0, 1, 6, 7].map(trace_id));
 }

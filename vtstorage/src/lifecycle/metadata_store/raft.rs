@@ -130,6 +130,10 @@ impl MetadataStore for RaftMetadataStore {
 
     async fn wait_for_in_flight_writes(&self, state: &ClusterState) -> Result<(), MetadataError> {
         self.epochs.on_state_applied(state);
+        // A redirected hint is written under an epoch that is not sealed. From here on, the engine rejects it if the
+        // caller's job covers its partition.
+        self.engine.follow_stored_days(state);
+        self.engine.wait_for_admitted_writes().await?;
         if self.epochs.wait_until_drained(state.sealed, WRITE_DRAIN_TIMEOUT).await {
             Ok(())
         } else {

@@ -1,29 +1,33 @@
-//! In-memory index of the detached events that wait for their spans, and their eviction policy. The events themselves
-//! are on disk.
+//! In-memory index of the detached events that wait for their spans, and their size limit. The events themselves are
+//! on disk.
 
 use crate::store::memory::recent::SpanKey;
-use common_model::ids::{SpanId, TenantId, TraceId};
+use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
 use hashbrown::HashMap;
 use parking_lot::RwLock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// Minimum size that an entry counts as. This bounds the number of entries, and so the memory of the index.
 const MIN_ENTRY_BYTES: u64 = 2 << 10;
 
 /// Metadata of the detached events that one request contained for one span.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct PendingEventEntry {
+pub struct PendingEventEntry {
     /// The entry's key on disk. Numbers ascend.
-    pub(crate) number: u64,
-    pub(crate) tenant: TenantId,
-    pub(crate) trace: TraceId,
-    pub(crate) span: SpanId,
+    pub number: u64,
+    pub tenant: TenantId,
+    pub trace: TraceId,
+    pub span: SpanId,
+    /// The epoch of the write, whose owners have the same events. It is 0 after a restart.
+    pub epoch: Epoch,
+    pub bytes: u64,
     /// Approximate time of the events, in nanoseconds.
     pub(crate) time: u64,
     pub(crate) events: u64,
-    pub(crate) bytes: u64,
+    /// Hash of the stored record.
+    pub(crate) content_hash: u64,
     pub(crate) waiting_since: Instant,
 }
 
@@ -40,7 +44,7 @@ impl PendingEventEntry {
 /// The pending entries of one tenant.
 #[derive(Debug, Default)]
 struct TenantPendingEvents {
-    by_number: BTreeMap<u64, PendingEventEntry>,
+    by_number: HashMap<u64, PendingEventEntry>,
     by_span: HashMap<SpanKey, BTreeSet<u64>>,
     charged_bytes: u64,
 }
@@ -56,19 +60,6 @@ impl TenantPendingEvents {
             self.by_span.remove(&entry.key());
         }
         Some(entry)
-    }
-
-    fn remove_oldest_if(
-        &mut self,
-        should_remove: impl FnOnce(&PendingEventEntry) -> bool,
-    ) -> Option<PendingEventEntry> {
-        let oldest = self
-            .by_number
-            .values()
-            .next()
-            .filter(|oldest| should_remove(oldest))?
-            .number;
-        self.remove(oldest)
     }
 }
 
@@ -108,31 +99,34 @@ impl PendingEventIndex {
         removed
     }
 
-    /// Returns the entries that wait for the given spans of a tenant, oldest first. `spans` is not consumed if the
-    /// tenant has no entries.
-    pub(crate) fn for_spans(&self, tenant: TenantId, spans: impl Iterator<Item = SpanKey>) -> Vec<PendingEventEntry> {
+    /// Returns the entries that wait for the given spans of a tenant, oldest first. Each span comes with its start time,
+    /// which replaces the time of its entries. `spans` is not consumed if the tenant has no entries.
+    pub(crate) fn for_spans(
+        &self,
+        tenant: TenantId,
+        spans: impl Iterator<Item = (SpanKey, u64)>,
+    ) -> Vec<PendingEventEntry> {
         let tenants = self.tenants.read();
         let Some(tenant_events) = tenants.get(&tenant) else {
             return Vec::new();
         };
-        let awaited: BTreeSet<SpanKey> = spans.filter(|span| tenant_events.by_span.contains_key(span)).collect();
-        let numbers = awaited
-            .iter()
-            .filter_map(|span| tenant_events.by_span.get(span))
-            .flatten();
-        numbers
-            .filter_map(|number| tenant_events.by_number.get(number))
-            .copied()
-            .collect()
+        let mut found = BTreeMap::new();
+        for (span, time) in spans {
+            let numbers = tenant_events.by_span.get(&span).into_iter().flatten();
+            for entry in numbers.filter_map(|number| tenant_events.by_number.get(number)) {
+                found.insert(entry.number, PendingEventEntry { time, ..*entry });
+            }
+        }
+        found.into_values().collect()
     }
 
-    pub(crate) fn all(&self) -> Vec<PendingEventEntry> {
+    /// Returns the entries that meet a condition, in no particular order.
+    pub(crate) fn matching(&self, condition: impl Fn(&PendingEventEntry) -> bool) -> Vec<PendingEventEntry> {
         let tenants = self.tenants.read();
-        tenants
+        let entries = tenants
             .values()
-            .flat_map(|tenant_events| tenant_events.by_number.values())
-            .copied()
-            .collect()
+            .flat_map(|tenant_events| tenant_events.by_number.values());
+        entries.filter(|entry| condition(entry)).copied().collect()
     }
 
     /// Returns the size that counts toward the limit.
@@ -144,26 +138,16 @@ impl PendingEventIndex {
             .sum()
     }
 
-    /// Removes the entries that have waited too long, then those above the size limit. It evicts the oldest entry of
-    /// the tenant with the most bytes, so that one tenant cannot displace the events of others.
-    pub(crate) fn remove_excess(&self, now: Instant, max_wait: Duration, max_bytes: u64) -> Vec<PendingEventEntry> {
-        let (mut tenants, mut removed) = (self.tenants.write(), Vec::new());
-        let is_expired = |entry: &PendingEventEntry| now.saturating_duration_since(entry.waiting_since) >= max_wait;
-        for tenant_events in tenants.values_mut() {
-            removed.extend(std::iter::from_fn(|| tenant_events.remove_oldest_if(is_expired)));
-        }
-        let mut charged_bytes: u64 = tenants.values().map(|tenant_events| tenant_events.charged_bytes).sum();
-        while charged_bytes > max_bytes
-            && let Some(largest) = tenants
-                .values_mut()
-                .max_by_key(|tenant_events| tenant_events.charged_bytes)
-            && let Some(entry) = largest.remove_oldest_if(|_| true)
-        {
-            charged_bytes -= entry.charged_bytes();
-            removed.push(entry);
-        }
-        tenants.retain(|_, tenant_events| tenant_events.charged_bytes > 0);
-        removed
+    /// True if a tenant may add no more entries. One that has less than an equal share of `max_bytes` may exceed the
+    /// limit, so that one tenant cannot block the others.
+    pub(crate) fn is_full_for(&self, tenant: TenantId, max_bytes: u64) -> bool {
+        let tenants = self.tenants.read();
+        let total: u64 = tenants.values().map(|tenant_events| tenant_events.charged_bytes).sum();
+        let own = tenants
+            .get(&tenant)
+            .map_or(0, |tenant_events| tenant_events.charged_bytes);
+        let has_its_share = own.saturating_mul(tenants.len() as u64) >= max_bytes;
+        total >= max_bytes.saturating_mul(2) || (total >= max_bytes && has_its_share)
     }
 }
 
@@ -172,34 +156,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn evicts_expired_entries_then_the_oldest_of_the_largest_tenant() {
+    fn only_tenants_below_their_share_may_exceed_the_limit() {
         let waiting = PendingEventIndex::default();
-        let start = Instant::now();
-        for tenant in [1, 1, 2, 2, 2, 2] {
-            let number = waiting.next_number();
-            waiting.add(PendingEventEntry {
-                number,
-                tenant: TenantId(tenant),
-                trace: TraceId([1; 16]),
-                span: SpanId([1; 8]),
-                time: 0,
-                events: 1,
-                bytes: 1,
-                waiting_since: start + Duration::from_secs(number),
-            });
-        }
-        let numbers = |entries: Vec<PendingEventEntry>| entries.iter().map(|entry| entry.number).collect::<Vec<_>>();
-        let minute = Duration::from_secs(60);
-        assert_eq!(
-            numbers(waiting.remove_excess(start + minute, minute, 3 * MIN_ENTRY_BYTES)),
-            [0, 2, 3]
-        );
-        let span = (TraceId([1; 16]).hash(), SpanId([1; 8]));
-        assert_eq!(
-            numbers(waiting.for_spans(TenantId(2), [span, span].into_iter())),
-            [4, 5]
-        );
-        assert_eq!(waiting.remove(&waiting.all()).len(), 3);
+        let max_bytes = 4 * MIN_ENTRY_BYTES;
+        let fill = |tenant| {
+            let mut entries = 0;
+            while !waiting.is_full_for(TenantId(tenant), max_bytes) {
+                waiting.add(PendingEventEntry {
+                    number: waiting.next_number(),
+                    tenant: TenantId(tenant),
+                    trace: TraceId([1; 16]),
+                    span: SpanId([1; 8]),
+                    epoch: Epoch(0),
+                    bytes: 1,
+                    time: 0,
+                    events: 1,
+                    content_hash: 0,
+                    waiting_since: Instant::now(),
+                });
+                entries += 1;
+            }
+            entries
+        };
+        assert_eq!([1, 2, 3, 4].map(fill), [4, 2, 2, 0]);
+        assert_eq!(waiting.remove(&waiting.matching(|_| true)).len(), 8);
         assert_eq!(waiting.bytes(), 0);
     }
 }

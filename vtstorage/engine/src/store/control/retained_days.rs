@@ -37,6 +37,11 @@ impl RetainedDays {
         self.retention_floor.visible_from()
     }
 
+    /// Returns the first day of each tenant that is visible or in the trash.
+    pub(crate) fn stored_from(&self) -> Arc<TenantFirstDays> {
+        self.retention_floor.stored_from()
+    }
+
     /// Returns the earliest and latest possible value of the current time.
     pub(crate) fn now(&self) -> CurrentTimeBounds {
         CurrentTimeBounds::new(self.context.now(), self.retention_floor.today())
@@ -78,5 +83,20 @@ impl RetainedDays {
         self.retention_floor
             .first_stored_day()
             .max(self.tiering.cold_partitions().first_day_on_disk)
+    }
+
+    /// Like [`Self::first_day_on_disk`], for the spans of one tenant.
+    pub(crate) fn first_day_on_disk_for(&self, tenant: TenantId) -> Date {
+        self.stored_from().for_tenant(tenant).max(self.first_day_on_disk())
+    }
+
+    /// Returns the first day that no finished or running upload covers. An upload also covers the following days, which
+    /// it skips if they are empty.
+    pub(crate) fn first_day_after_uploads(&self) -> Date {
+        let tiering = self.tiering.cold_partitions();
+        let upload = tiering.current_upload();
+        tiering
+            .moved_before
+            .max(upload.map_or(Date::MIN, |upload| upload.next_day))
     }
 }

@@ -23,6 +23,8 @@ pub(crate) struct RetentionFloor {
     first_day_with_space: AtomicU32,
     /// This node needs the space of the trashed days before this one; 0 if it needs none.
     trash_needed_before: AtomicU32,
+    /// Version of the last cluster state that was applied. Held while one is applied, and acquired before `state`.
+    pub(crate) followed_version: Mutex<u64>,
     /// Process uptime at the last warning that the clock differs from the reference date.
     pub(crate) last_clock_warning: Mutex<Option<Duration>>,
 }

@@ -4,6 +4,7 @@
 
 mod corruption;
 mod erasure;
+mod events;
 mod open;
 mod replica;
 mod rollups;

@@ -8,7 +8,7 @@ use crate::store::reclaim::Urgency;
 use crate::store::rewrite::{
     DiscardCursor, DiscardProgress, DiscardStep, ForeignRowSearch, heads_overlap_extent, rows_within,
 };
-use crate::store::write::{SpaceAllowance, WriteOrigin};
+use crate::store::write::{WriteExemptions, WriteOrigin};
 use common_cluster::{
     ClusterState, Extent, Placement, ReplicaWrite, TenantOverrides, TrashState, VerificationFindings,
 };
@@ -24,24 +24,28 @@ use vtstorage_format::block::BlockId;
 impl Engine {
     /// Stores this node's part of client requests under its placement epoch. The caller must check that the epoch is
     /// still open. `slots` is the cluster's number of slots. Each slot of a request is stored once, however the request
-    /// is split into messages. Expired spans are dropped.
+    /// is split into messages.
     pub async fn write_replica(
         &self,
         write: ReplicaWrite,
         slots: u16,
         placement: &Placement,
     ) -> Result<(), WriteError> {
-        self.inner
-            .writer
-            .write_replica(write, slots, placement, WriteOrigin::Client, SpaceAllowance::AboveFloor)
+        self.write_exempt(write, slots, placement, WriteExemptions::default())
             .await
     }
 
-    /// Like [`Self::write_replica`], but may use part of the minimum free space.
-    pub async fn write_urgent(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
+    /// Like [`Self::write_replica`], without some of its checks.
+    pub async fn write_exempt(
+        &self,
+        write: ReplicaWrite,
+        slots: u16,
+        placement: &Placement,
+        exemptions: WriteExemptions,
+    ) -> Result<(), WriteError> {
         self.inner
             .writer
-            .write_replica(write, slots, placement, WriteOrigin::Client, SpaceAllowance::IntoFloor)
+            .write_replica(write, slots, placement, WriteOrigin::Client, exemptions)
             .await
     }
 
@@ -58,10 +62,25 @@ impl Engine {
 
     async fn write_copied(&self, write: ReplicaWrite, slots: u16, origin: WriteOrigin) -> Result<(), WriteError> {
         let placement = Placement::default();
+        // The source keeps these spans, and the caller compares the replicas afterward.
+        let exemptions = WriteExemptions {
+            expiry: true,
+            ..WriteExemptions::default()
+        };
         self.inner
             .writer
-            .write_replica(write, slots, &placement, origin, SpaceAllowance::AboveFloor)
+            .write_replica(write, slots, &placement, origin, exemptions)
             .await
+    }
+
+    /// Waits for the writes that have passed their checks and are not in a head yet.
+    pub async fn wait_for_admitted_writes(&self) -> Result<(), StorageError> {
+        let erasures = self.inner.erasures.clone();
+        blocking(move || {
+            drop(erasures.pause_writes());
+            Ok(())
+        })
+        .await
     }
 
     /// Joins the stored records of each of these spans within `extent`.
@@ -176,6 +195,22 @@ impl Engine {
     pub async fn rows_within(&self, extent: Extent) -> Result<u64, StorageError> {
         let view = self.stored_view();
         blocking(move || rows_within(&view, &extent)).await
+    }
+
+    /// Applies the retention and the tiering of a cluster state, which decide what days stay on disk. A state older than
+    /// the last one is ignored.
+    pub fn follow_stored_days(&self, state: &ClusterState) {
+        let mut version = self.inner.retention_floor.followed_version.lock();
+        if state.version >= *version {
+            *version = state.version;
+            self.follow_retention(
+                state.oldest_day,
+                state.trash.clone(),
+                state.tenants.clone(),
+                state.today,
+            );
+            self.follow_tiering(state.tiering.clone());
+        }
     }
 
     /// Like [`Self::follow_retention`], with an empty trash and the same first day for all tenants.

@@ -102,6 +102,24 @@ impl ExpiryWorker {
         Ok(())
     }
 
+    /// Forgets that expired partitions were downsampled. After the retention is raised, their days can receive new
+    /// spans, which the record would hide.
+    pub(crate) fn forget_expired_variants(&self) -> Result<(), StorageError> {
+        let _write_guard = self.variants.write_lock.lock();
+        let recorded = &self.variants.get().permanently_downsampled;
+        let first_day = self.retention_floor.first_stored_day();
+        let partitions = self.heads.partitions();
+        let mut days = recorded.clone();
+        days.retain(|day| *day >= first_day || partitions.contains_key(day));
+        if days.len() < recorded.len() {
+            self.context
+                .rocks
+                .write_json_synced(keys::PERMANENTLY_DOWNSAMPLED, &days)?;
+            self.variants.set_permanently_downsampled(days);
+        }
+        Ok(())
+    }
+
     fn mark_permanently_downsampled(&self, day: Date) -> Result<(), StorageError> {
         let _write_guard = self.variants.write_lock.lock();
         let mut days = self.variants.get().permanently_downsampled.clone();

@@ -80,7 +80,7 @@ impl StoreInner {
         self.disk.set_thresholds(self.deletion_thresholds());
         if !self.rocks.is_full() {
             self.writer.expire_requests()?;
-            self.writer.events().drop_excess_events()?;
+            self.writer.events().expire_events(&self.retained_days.stored_from())?;
             if apply_retention {
                 self.writer.events().reclaim_events()?;
             }
@@ -88,6 +88,9 @@ impl StoreInner {
         // This runs on a full disk too, where nothing else may free space.
         if apply_retention {
             self.apply_retention(space)?;
+            if !self.rocks.is_full() {
+                self.expiry.forget_expired_variants()?;
+            }
         }
         match self.blocks.purge() {
             // The rest is deleted once there is free space.

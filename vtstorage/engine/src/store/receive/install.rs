@@ -40,7 +40,7 @@ impl StoreInner {
             let new = self.store_received(day, blocks)?;
             drop(commit);
             for (tenant, keys) in &block.keys {
-                let spans = keys.iter().map(|key| (key.trace_hash, key.span_id));
+                let spans = keys.iter().map(|key| ((key.trace_hash, key.span_id), key.start));
                 self.writer.events().join_events_for_spans(*tenant, spans, &tombstones);
             }
             drop(tombstones);

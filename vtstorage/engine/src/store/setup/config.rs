@@ -122,13 +122,13 @@ pub struct StorageConfig {
     #[arg(long = "storage.maxRecentSpans", default_value_t = 3_000_000)]
     pub storage_max_recent_spans: usize,
 
-    /// Maximum time that gen_ai.* events, sent as log records, wait for their span before they are dropped. A restart
-    /// resets the timer
-    #[arg(long = "storage.maxEventWait", default_value = "1h")]
-    pub storage_max_event_wait: Period,
+    /// Drops gen_ai.* events, sent as log records, that have waited this long for their span. A restart resets the
+    /// timer. By default they wait until their retention ends. Set it if you sample spans but not their log records
+    #[arg(long = "storage.maxEventWait")]
+    pub storage_max_event_wait: Option<Period>,
 
-    /// Maximum disk space for gen_ai.* events that wait for their span. Above it, the oldest events of the tenant with
-    /// the most are dropped
+    /// Disk space for gen_ai.* events that wait for their span. Above it, further ones are rejected with status 429.
+    /// Tenants that use less than an equal share may continue until twice as much is used
     #[arg(long = "storage.maxWaitingEventBytes", default_value = "256MiB")]
     pub storage_max_waiting_event_bytes: ByteSize,
 

@@ -3,13 +3,15 @@
 
 use super::Engine;
 use crate::store::testing::*;
-use common_model::ids::{SpanId, TenantId};
+use crate::store::write::WriteExemptions;
+use common_cluster::{Placement, ReplicaWrite, RequestPart, SlotSet};
+use common_model::ids::{Epoch, RequestId, SpanId, TenantId};
 use common_model::otlp::encode::protobuf;
 use common_model::span::detached_events::DETACHED_EVENT_KIND;
 use common_model::span::{Span, SpanEvent, SpanKind, StatusCode};
-use common_model::time::UnixNanos;
+use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use common_model::value::Attribute;
-use common_plan::contract::SpanSink;
+use common_plan::contract::{SpanSink, WriteError};
 
 fn chat_span(number: u64) -> Span {
     Span {
@@ -133,18 +135,99 @@ async fn events_of_another_tenant_are_not_joined() {
 }
 
 #[tokio::test]
-async fn pending_events_respect_time_and_size_limits() {
-    for flag in ["--storage.maxEventWait=0s", "--storage.maxWaitingEventBytes=1"] {
-        let dir = tempfile::tempdir().unwrap();
-        let engine = open(dir.path(), &[flag]);
-        write_spans(&engine, &detached_events(0, &["early", "too"])).await;
-        write_spans(&engine, &[chat_span(0)]).await;
-        assert_eq!(visible_spans(&engine.view()), [chat_span(0)]);
-        // The maintenance thread may have dropped the events. It updates the counter before it exits.
-        let inner = engine.inner.clone();
-        drop(engine);
-        assert_eq!(inner.context.counters.dropped_events.get(), 2);
-        drop(inner);
-        assert_eq!(open(dir.path(), &[]).inner.writer.events().pending_bytes(), 0);
+async fn full_buffer_rejects_only_events_that_would_wait_and_keeps_the_acknowledged_ones() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &["--storage.maxWaitingEventBytes=1"]);
+    write_spans(&engine, &detached_events(0, &["first"])).await;
+    write_spans(&engine, &[chat_span(2)]).await;
+    let request = protobuf(&[detached_events(1, &["early"]), detached_events(2, &["late"])].concat());
+    let rejected = write(&engine, request.clone().into()).await;
+    assert!(matches!(rejected, Err(WriteError::Overloaded { .. })), "{rejected:?}");
+    assert_eq!(engine.inner.context.counters.throttled_events.get(), 1);
+    assert_eq!(visible_spans(&engine.view()), [span_with_events(2, &["late"])]);
+
+    let otlp = protobuf(&detached_events(3, &["hint"]));
+    let part = RequestPart {
+        id: RequestId(1),
+        slots: SlotSet::all(1),
+        bytes: otlp.len() as u32,
+    };
+    let hint = ReplicaWrite {
+        tenant: TenantId(0),
+        epoch: Epoch(1),
+        length: part.bytes,
+        parts: vec![part],
+        payload: otlp.into(),
+        compressed: false,
+    };
+    let exemptions = WriteExemptions {
+        event_limits: true,
+        ..WriteExemptions::default()
+    };
+    engine
+        .write_exempt(hint, 1, &Placement::default(), exemptions)
+        .await
+        .unwrap();
+
+    engine.maintain().await.unwrap();
+    write_spans(&engine, &[chat_span(0), chat_span(3)]).await;
+    write(&engine, request.into()).await.unwrap();
+    write_spans(&engine, &[chat_span(1)]).await;
+    let expected = [(0, "first"), (1, "early"), (2, "late"), (3, "hint")];
+    let expected = expected.map(|(number, content)| span_with_events(number, &[content]));
+    assert_eq!(visible_spans(&engine.view()), expected);
+}
+
+#[tokio::test]
+async fn events_that_would_make_their_span_too_large_are_rejected() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    let mut events = detached_events(0, &["large"]);
+    events[0].events[0].attributes = vec![Attribute::new("content", "x".repeat(64 << 20))];
+    let rejected = write(&engine, protobuf(&events).into()).await;
+    assert!(matches!(rejected, Err(WriteError::Invalid(_))), "{rejected:?}");
+    assert_eq!(engine.inner.writer.events().pending_bytes(), 0);
+}
+
+#[tokio::test]
+async fn events_wait_until_their_retention_ends() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    write_spans(&engine, &detached_events(0, &["orphan"])).await;
+    for (first_day, entries) in [(TODAY, 1), (TODAY + 1, 0)] {
+        engine.retain_from(first_day, Some(TODAY + 1));
+        engine.maintain().await.unwrap();
+        assert_eq!(engine.pending_events(|_| true).len(), entries);
     }
+    assert_eq!(engine.inner.context.counters.dropped_events.get(), 0);
+}
+
+#[tokio::test]
+async fn waiting_events_are_joined_with_a_span_that_began_days_earlier() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    let start = UnixNanos(noon().0 - 3 * NANOS_PER_DAY);
+    write_spans(&engine, &detached_events(0, &["done"])).await;
+    write_spans(&engine, &[Span { start, ..chat_span(0) }]).await;
+    let expected = Span {
+        start,
+        ..span_with_events(0, &["done"])
+    };
+    assert_eq!(visible_spans(&engine.view()), [expected]);
+}
+
+#[tokio::test]
+async fn operator_can_limit_how_long_events_wait() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &["--storage.maxEventWait=0s"]);
+    write_spans(&engine, &detached_events(0, &["early", "too"])).await;
+    engine.maintain().await.unwrap();
+    write_spans(&engine, &[chat_span(0)]).await;
+    assert_eq!(visible_spans(&engine.view()), [chat_span(0)]);
+    // The maintenance thread may have dropped the events. It updates the counter before it exits.
+    let inner = engine.inner.clone();
+    drop(engine);
+    assert_eq!(inner.context.counters.dropped_events.get(), 2);
+    drop(inner);
+    assert_eq!(open(dir.path(), &[]).inner.writer.events().pending_bytes(), 0);
 }

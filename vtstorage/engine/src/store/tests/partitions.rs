@@ -3,8 +3,6 @@
 use super::Engine;
 use super::simulated_env::{SimulatedEnv, query_span_count, spans_over_days, visible_days};
 use crate::store::disk::{families, keys};
-use crate::store::setup::environment::StoreEnvironment;
-use crate::store::setup::failpoint::{Failpoint, FailpointConfig};
 use crate::store::testing::*;
 use common_model::date::Date;
 use common_model::ids::TenantId;
@@ -171,23 +169,6 @@ async fn spans_that_expire_in_the_wal_are_dropped() {
     engine.force_flush().await.unwrap();
     assert_eq!((visible_days(&engine), engine.stats().partitions), (vec![TODAY], 1));
     assert_consistent(&engine);
-}
-
-#[tokio::test]
-async fn expired_spans_are_counted_only_after_a_successful_flush() {
-    let dir = tempfile::tempdir().unwrap();
-    let failing = StoreEnvironment {
-        failpoints: FailpointConfig::failing(Failpoint::FlushChunks, 1),
-        ..environment()
-    };
-    for (environment, is_written) in [(failing, false), (environment(), true)] {
-        let engine = Engine::open_with_environment(config(dir.path(), &[]), environment).unwrap();
-        write(&engine, message("shop", spans(0, 10, 2))).await.unwrap();
-        engine.retain_from(TODAY + 1, Some(TODAY + 1));
-        assert_eq!(engine.force_flush().await.is_ok(), is_written);
-        let expired = engine.inner.context.counters.expired_rows.get();
-        assert_eq!(expired, if is_written { 10 } else { 0 });
-    }
 }
 
 #[tokio::test]
@@ -483,4 +464,20 @@ async fn store_becomes_read_only_on_low_disk_space_and_recovers_automatically() 
     env.disk.lock().free = 0;
     let engine = env.open(dir.path(), &[]);
     assert!(engine.stats().read_only, "read-only right after startup");
+}
+
+#[tokio::test]
+async fn day_that_was_downsampled_and_has_expired_shows_new_spans() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    engine
+        .inner
+        .variants
+        .set_permanently_downsampled([TODAY, TODAY + 1].into());
+    engine.retain_from(TODAY + 1, Some(TODAY + 1));
+    engine.maintain().await.unwrap();
+    assert_eq!(engine.inner.variants.get().permanently_downsampled, [TODAY + 1].into());
+    engine.retain_from(TODAY, Some(TODAY + 1));
+    write(&engine, message("shop", spans(0, 10, 2))).await.unwrap();
+    assert_contains_exactly(&engine.view(), spans(0, 10, 2));
 }

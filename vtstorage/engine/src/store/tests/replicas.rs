@@ -6,6 +6,7 @@ use crate::store::setup::disk_space::DiskSpace;
 use crate::store::setup::environment::StoreEnvironment;
 use crate::store::setup::failpoint::{Failpoint, FailpointConfig};
 use crate::store::testing::*;
+use crate::store::write::WriteExemptions;
 use common_cluster::{Placement, PlacementEntry, ReplicaWrite, RequestPart, Slot, SlotSet};
 use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, TenantId};
@@ -60,6 +61,16 @@ async fn store(engine: &Engine, write: &ReplicaWrite) -> Result<(), WriteError> 
         .await
 }
 
+async fn store_urgent(engine: &Engine, write: ReplicaWrite) -> Result<(), WriteError> {
+    let exemptions = WriteExemptions {
+        min_free_space: true,
+        ..WriteExemptions::default()
+    };
+    engine
+        .write_exempt(write, SLOT_COUNT, &Placement::default(), exemptions)
+        .await
+}
+
 #[tokio::test]
 async fn urgent_write_may_use_part_of_the_minimum_free_space() {
     for (free, is_accepted) in [(900 << 20, true), (500 << 20, false)] {
@@ -72,7 +83,7 @@ async fn urgent_write_may_use_part_of_the_minimum_free_space() {
         engine.maintain().await.unwrap();
         let write = replica_write(1, [(1, spans(0, 10, 2), slots(0..SLOT_COUNT))]);
         assert!(matches!(store(&engine, &write).await, Err(WriteError::ReadOnly { .. })));
-        let urgent = engine.write_urgent(write, SLOT_COUNT, &Placement::default()).await;
+        let urgent = store_urgent(&engine, write).await;
         assert_eq!(urgent.is_ok(), is_accepted, "{urgent:?}");
     }
 }
@@ -97,10 +108,7 @@ async fn space_for_urgent_writes_grows_with_the_store() {
     disk.set_store_bytes(4 << 40);
     disk.set_free_bytes(disk.floor() - (50 << 20));
     let write = replica_write(1, [(1, spans(0, 10, 2), slots(0..SLOT_COUNT))]);
-    engine
-        .write_urgent(write, SLOT_COUNT, &Placement::default())
-        .await
-        .unwrap();
+    store_urgent(&engine, write).await.unwrap();
 }
 
 fn rows_by_epoch(view: &StoreView) -> BTreeMap<u32, u32> {
@@ -415,22 +423,24 @@ async fn a_node_with_a_wrong_clock_does_not_drop_what_it_acknowledges() {
 }
 
 #[tokio::test]
-async fn spans_that_expired_in_transit_are_not_an_error() {
+async fn expired_spans_are_accepted_only_with_an_exemption() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
     let old = |s: TestSpan| TestSpan {
         start: UnixNanos(s.start.0 - 30 * NANOS_PER_DAY),
         ..s
     };
-    store(
-        &engine,
-        &replica_write(1, [(1, spans(0, 9, 2).map(old), SlotSet::all(SLOT_COUNT))]),
-    )
-    .await
-    .unwrap();
-    assert_contains_exactly(&engine.view(), []);
     let mixed = spans(0, 10, 2).map(|s| if s.trace == 0 { old(s) } else { s });
-    store(&engine, &replica_write(1, [(2, mixed, SlotSet::all(SLOT_COUNT))]))
+    let mixed = replica_write(1, [(2, mixed, SlotSet::all(SLOT_COUNT))]);
+    let rejected = store(&engine, &mixed).await;
+    assert!(matches!(rejected, Err(WriteError::StaleEpoch(1))), "{rejected:?}");
+    assert_contains_exactly(&engine.view(), []);
+    let exemptions = WriteExemptions {
+        expiry: true,
+        ..WriteExemptions::default()
+    };
+    engine
+        .write_exempt(mixed, SLOT_COUNT, &Placement::default(), exemptions)
         .await
         .unwrap();
     engine.force_flush().await.unwrap();

@@ -2,12 +2,11 @@
 //! acknowledge. Data that cannot be decoded never enters the WAL.
 
 use super::group_commit::MAX_GROUPED_BYTES;
-use super::{SpanWriter, WriteOrigin};
+use super::{SpanWriter, WriteExemptions, WriteOrigin};
 use crate::store::disk::{families, keys};
 use crate::store::memory::view::HeadBatch;
 use crate::store::setup::config::WalSync;
 use crate::store::setup::failpoint::Failpoint;
-use crate::store::span_codec::RowEdits;
 use crate::store::wal::dedup::{DedupTicket, RequestClaim};
 use crate::store::wal::record::WalHeader;
 use common_base::fair_semaphore::FairPermits;
@@ -21,12 +20,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::batch::SpanBatch;
 
 /// Maximum time a writer waits for memory, or for a CPU permit.
 const BACKPRESSURE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Retry delay for a writer that was rejected because of overload.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
+pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// The epoch of all writes to a standalone node.
 pub(super) const STANDALONE_EPOCH: Epoch = Epoch(0);
@@ -204,11 +202,18 @@ impl SpanWriter {
         };
         let record = self.codec.encode_record(&header, &decoded.batch)?;
         self.deduplicator.activate_epoch_groups()?;
-        Ok(self.log_record(decoded, &record, now, tickets, WriteOrigin::Client)?)
+        self.log_record(
+            decoded,
+            &record,
+            now,
+            tickets,
+            WriteOrigin::Client,
+            WriteExemptions::default(),
+        )
     }
 
-    /// Writes a batch to the WAL as `record` and makes it visible, without erased spans and spans of read-only
-    /// partitions. Returns `None` if nothing else is left.
+    /// Writes a batch to the WAL as `record` and makes it visible, without erased spans. Returns `None` if nothing
+    /// else is left.
     pub(super) fn log_record(
         &self,
         batch: HeadBatch,
@@ -216,17 +221,19 @@ impl SpanWriter {
         now: UnixNanos,
         tickets: &[DedupTicket],
         origin: WriteOrigin,
-    ) -> Result<Option<WalReceipt>, StorageError> {
+        exemptions: WriteExemptions,
+    ) -> Result<Option<WalReceipt>, WriteError> {
         // Held until the batch is in a head: see `ErasureControl::tombstones`.
         let tombstones = self.admission.erasures().lock_tombstones();
-        let writable = self.filter_read_only_days(&batch, origin)?;
-        let filtered = self
-            .codec
-            .filter_erased(writable.as_ref().unwrap_or(&batch.batch), &tombstones)?
-            .or(writable);
+        // Data copied between nodes may belong to any partition.
+        if origin == WriteOrigin::Client {
+            self.admission.check_partitions_are_writable(&batch)?;
+        }
+        let filtered = self.codec.filter_erased(&batch.batch, &tombstones)?;
+        let remaining = filtered.as_ref().unwrap_or(&batch.batch);
         let spans = self
             .events
-            .extract_detached_events(filtered.as_ref().unwrap_or(&batch.batch), &tombstones)?;
+            .extract_detached_events(remaining, &tombstones, exemptions)?;
         let receipt = |bucket| WalReceipt {
             bucket,
             sync_ticket: self.syncer.record_write(),
@@ -258,7 +265,7 @@ impl SpanWriter {
         if appended.sealed {
             self.flushes.signal.raise();
         }
-        let spans = incoming.rows.iter().map(|row| (row.hash, row.span_id));
+        let spans = incoming.rows.iter().map(|row| ((row.hash, row.span_id), row.start));
         self.events.join_events_for_spans(incoming.tenant, spans, &tombstones);
         Ok(Some(receipt(bucket)))
     }
@@ -289,33 +296,5 @@ impl SpanWriter {
         }
         self.context.rocks.write(batch)?;
         self.context.hit_failpoint(Failpoint::AfterWal)
-    }
-
-    /// Removes the spans of read-only partitions from a client's batch. Returns `None` if there are none. Receivers
-    /// normally drop and report such spans, unless they run an earlier release or the partition has become read-only in
-    /// the meantime.
-    fn filter_read_only_days(&self, head: &HeadBatch, origin: WriteOrigin) -> Result<Option<SpanBatch>, StorageError> {
-        // Data copied between nodes may belong to any partition.
-        if origin != WriteOrigin::Client {
-            return Ok(None);
-        }
-        let batch = &head.batch;
-        let first_day = UnixNanos(head.min_start).day();
-        let read_only_before = self.admission.read_only_before(batch.epoch);
-        if first_day >= read_only_before {
-            return Ok(None);
-        }
-        // Only a standalone store can reject the write: a write that a replica rejects is retried as a hint forever.
-        if batch.epoch == Epoch(0) {
-            return Err(StorageError::PartitionReadOnly(first_day));
-        }
-        let late = (0..)
-            .zip(&batch.rows)
-            .filter(|(_, row)| UnixNanos(row.start).day() < read_only_before);
-        let rows: Vec<_> = late.map(|(row, _)| (row, None)).collect();
-        self.context.counters.closed_arrivals.add(rows.len() as u64);
-        self.codec
-            .decode(batch.tenant, batch.epoch, RowEdits { rows }.apply_to(batch)?)
-            .map(Some)
     }
 }

@@ -43,7 +43,8 @@ mod replica_group;
 mod request_ids;
 mod slot_filter;
 
-pub(crate) use admission::{SpaceAllowance, WriteAdmission};
+pub(crate) use admission::WriteAdmission;
+pub use admission::WriteExemptions;
 pub(crate) use events::EventJoiner;
 pub use slot_filter::restrict_to_slots;
 

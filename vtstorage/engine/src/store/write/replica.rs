@@ -5,7 +5,7 @@
 use super::append::WalReceipt;
 use super::group_commit::MAX_GROUPED_BYTES;
 use super::slot_filter::copy_spans_in_slots;
-use super::{SpaceAllowance, SpanWriter, WriteOrigin};
+use super::{SpanWriter, WriteExemptions, WriteOrigin};
 use crate::store::memory::view::HeadBatch;
 use crate::store::wal::dedup::{DedupTicket, RequestClaim};
 use crate::store::wal::record::{self, WalHeader};
@@ -28,6 +28,7 @@ pub(super) struct ClaimedWrite {
     pub(super) ticket: DedupTicket,
     slot_count: u16,
     origin: WriteOrigin,
+    exemptions: WriteExemptions,
 }
 
 /// A decoded message and its WAL record, ready to be logged.
@@ -54,11 +55,11 @@ impl SpanWriter {
         slot_count: u16,
         placement: &Placement,
         origin: WriteOrigin,
-        allowance: SpaceAllowance,
+        exemptions: WriteExemptions,
     ) -> Result<(), WriteError> {
         check_part_lengths(&write)?;
         let ticket = loop {
-            self.admission.ensure_space(allowance, write.payload.len() as u64)?;
+            self.admission.ensure_space(exemptions, write.payload.len() as u64)?;
             match self.requests.claim_parts(&write.parts, write.epoch, placement) {
                 RequestClaim::Duplicate => {
                     self.context.counters.repeated_requests.add(write.parts.len() as u64);
@@ -75,6 +76,7 @@ impl SpanWriter {
             ticket,
             slot_count,
             origin,
+            exemptions,
         };
         if claimed.write.length as usize <= MAX_GROUPED_BYTES {
             return self.write_replica_in_group(claimed, wait).await;
@@ -101,9 +103,19 @@ impl SpanWriter {
             self.context.rocks.directory().enable_variants()?;
         }
         self.admission.check_age(&prepared.batch, now)?;
+        if !claimed.exemptions.expiry {
+            self.admission.check_days_are_kept(&prepared.batch)?;
+        }
         self.deduplicator.activate_epoch_groups()?;
         let tickets = std::slice::from_ref(ticket);
-        Ok(self.log_record(prepared.batch, &prepared.record, now, tickets, claimed.origin)?)
+        self.log_record(
+            prepared.batch,
+            &prepared.record,
+            now,
+            tickets,
+            claimed.origin,
+            claimed.exemptions,
+        )
     }
 
     fn prepare_replica_write(

@@ -11,26 +11,14 @@ use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
 use common_model::otlp::encode::protobuf;
 use common_model::span::detached_events::add_events;
 use common_model::span::{Span, SpanEvent, SpanKind};
-use common_model::value::Attribute;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use vtstorage_disk::error::StorageError;
 
 /// Maximum number of pending entries joined at a time, and their maximum total size in bytes. The entries and their
 /// spans are held in memory during the join.
 const JOIN_BATCH_LIMITS: (usize, u64) = (1_024, 8 << 20);
 
-/// Events are not added to a span if its events would then exceed this size. Otherwise, requests could grow a span
-/// without bound.
-const MAX_EVENT_BYTES: usize = 64 << 20;
-
-type TraceAndSpanId = (TraceId, SpanId);
-
-/// The result of a join, for the spans that had pending events.
-#[derive(Default)]
-struct EventJoinOutcome {
-    joined: BTreeSet<TraceAndSpanId>,
-    too_large: BTreeSet<TraceAndSpanId>,
-}
+pub(super) type TraceAndSpanId = (TraceId, SpanId);
 
 impl EventJoiner {
     /// Joins pending events with their spans. On failure the events stay pending and no error is returned: the request
@@ -55,7 +43,8 @@ impl EventJoiner {
         entries: &[PendingEventEntry],
         tombstones: &TombstoneSet,
     ) -> Result<(), StorageError> {
-        let mut outcome = EventJoinOutcome::default();
+        // The newest epoch under which each span was found.
+        let mut joined: BTreeMap<TraceAndSpanId, Epoch> = BTreeMap::new();
         let mut events: BTreeMap<TraceAndSpanId, Vec<Vec<SpanEvent>>> = BTreeMap::new();
         // Most events arrive before their span. Check for that first, without blocking appends.
         let locations = self.locate_spans(tenant, entries)?;
@@ -69,26 +58,33 @@ impl EventJoiner {
             let appended = self.heads.apply_dedup(|| {
                 let traces = events.keys().map(|(trace, _)| *trace);
                 let found = self.stored_spans(tenant, Some(*epoch), starts, traces)?;
-                let (spans, dedup_outcome) = attach_events(found, &events, &mut outcome);
+                for ids in found
+                    .records
+                    .iter()
+                    .map(span_ids)
+                    .filter(|ids| events.contains_key(ids))
+                {
+                    let newest = joined.entry(ids).or_default();
+                    *newest = epoch.placement_epoch().max(*newest);
+                }
+                let (spans, dedup_outcome) = attach_events(found, &events);
                 self.log_amended((tenant, *epoch), &spans, dedup_outcome, tombstones)
             })?;
             if appended.sealed {
                 self.flushes.signal.raise();
             }
         }
-        let entries_for = |spans: &BTreeSet<TraceAndSpanId>| -> Vec<PendingEventEntry> {
-            let matching = entries
-                .iter()
-                .filter(|entry| spans.contains(&(entry.trace, entry.span)));
-            matching.copied().collect()
+        // A span that was written under a later epoch than its events may have replicas that lack them. Such events
+        // stay until they are forwarded.
+        let is_done = |entry: &&PendingEventEntry| {
+            let span_epoch = joined.get(&(entry.trace, entry.span));
+            span_epoch.is_some_and(|span_epoch| *span_epoch <= entry.epoch)
         };
-        let counters = &self.context.counters;
-        counters
+        let done: Vec<_> = entries.iter().filter(is_done).copied().collect();
+        self.context
+            .counters
             .joined_events
-            .add(self.remove_pending_events(&entries_for(&outcome.joined))?);
-        counters
-            .dropped_events
-            .add(self.remove_pending_events(&entries_for(&outcome.too_large))?);
+            .add(self.remove_pending_events(&done)?);
         Ok(())
     }
 
@@ -112,7 +108,7 @@ impl EventJoiner {
         Ok(locations)
     }
 
-    fn stored_spans(
+    pub(super) fn stored_spans(
         &self,
         tenant: TenantId,
         epoch: Option<Epoch>,
@@ -159,26 +155,18 @@ fn next_batch_len(entries: &[PendingEventEntry]) -> usize {
 fn attach_events(
     found: FoundRecords,
     events: &BTreeMap<TraceAndSpanId, Vec<Vec<SpanEvent>>>,
-    outcome: &mut EventJoinOutcome,
 ) -> (Vec<Span>, DedupOutcome) {
-    let ids = |span: &Span| (span.trace_id, span.span_id);
     let mut records: Vec<_> = found.records.into_iter().zip(found.rows).collect();
     // If a client span and a server span share an id, the events belong to the client span, which called the model.
-    records.sort_by_key(|(span, _)| (ids(span), span.kind != SpanKind::CLIENT, span.start));
-    records.dedup_by_key(|(span, _)| ids(span));
+    records.sort_by_key(|(span, _)| (span_ids(span), span.kind != SpanKind::CLIENT, span.start));
+    records.dedup_by_key(|(span, _)| span_ids(span));
     let mut spans = Vec::new();
     let mut dedup_outcome = DedupOutcome::default();
     for (mut span, row) in records {
-        let Some(arrivals) = events.get(&ids(&span)) else {
+        let Some(arrivals) = events.get(&span_ids(&span)) else {
             continue;
         };
-        let has_new_events = add_events(&mut span, arrivals.iter().cloned());
-        if has_new_events && span.events.iter().map(memory_bytes).sum::<usize>() > MAX_EVENT_BYTES {
-            outcome.too_large.insert(ids(&span));
-            continue;
-        }
-        outcome.joined.insert(ids(&span));
-        if has_new_events {
+        if add_events(&mut span, arrivals.iter().cloned()) {
             dedup_outcome.supersede(row, span.start.day());
             spans.push(span);
         }
@@ -186,6 +174,6 @@ fn attach_events(
     (spans, dedup_outcome)
 }
 
-fn memory_bytes(event: &SpanEvent) -> usize {
-    size_of::<SpanEvent>() + event.name.len() + event.attributes.iter().map(Attribute::memory_bytes).sum::<usize>()
+pub(super) fn span_ids(span: &Span) -> TraceAndSpanId {
+    (span.trace_id, span.span_id)
 }

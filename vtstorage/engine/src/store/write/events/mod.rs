@@ -6,24 +6,29 @@
 //! checked. So if both arrive concurrently, at least one finds the other. If both do, that is harmless, because an
 //! event that the span already has is not added again. For the same reason, a crash at any step is harmless: events are
 //! deleted only after the joined span is logged, and the next startup joins all events that it finds.
+//!
+//! An acknowledged event waits until its retention ends. Events that do not fit are rejected (`limits`).
 
 mod join;
+mod limits;
 mod pending;
 
 use crate::store::blocks::BlockSet;
 use crate::store::control::context::StoreContext;
 use crate::store::control::flushes::FlushControl;
-use crate::store::control::pending_events::PendingEventIndex;
+use crate::store::control::pending_events::{PendingEventEntry, PendingEventIndex};
 use crate::store::dedup::SpanDeduplicator;
 use crate::store::memory::heads::HeadManager;
+use crate::store::memory::recent::SpanKey;
 use crate::store::span_codec::{RowEdits, SpanCodec};
+use crate::store::write::WriteExemptions;
 use common_model::erasure::TombstoneSet;
 use common_model::ids::{SpanId, TenantId, TraceId};
 use common_model::span::Span;
 use common_model::span::detached_events::DETACHED_EVENT_KIND;
+use common_plan::contract::WriteError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use vtstorage_disk::error::StorageError;
 use vtstorage_format::batch::{SpanBatch, SpanReader};
 
 /// Holds detached events until their spans arrive. Callers that pass tombstones hold the lock on them, because a join
@@ -64,13 +69,19 @@ impl EventJoiner {
         self.pending.bytes()
     }
 
+    /// Returns the waiting events that meet a condition.
+    pub(crate) fn pending_events(&self, condition: impl Fn(&PendingEventEntry) -> bool) -> Vec<PendingEventEntry> {
+        self.pending.matching(condition)
+    }
+
     /// Extracts and stores the detached events of a batch, and returns the remaining spans. Returns `None` if the batch
     /// has no detached events.
     pub(super) fn extract_detached_events(
         &self,
         batch: &SpanBatch,
         tombstones: &TombstoneSet,
-    ) -> Result<Option<SpanBatch>, StorageError> {
+        exemptions: WriteExemptions,
+    ) -> Result<Option<SpanBatch>, WriteError> {
         let rows = (0..)
             .zip(&batch.rows)
             .filter(|(_, row)| row.kind == DETACHED_EVENT_KIND.0);
@@ -95,19 +106,25 @@ impl EventJoiner {
                 .or_insert_with(bare);
             combined.events.extend(detached.events);
         }
-        let pending = self.store_pending_events(batch.tenant, by_span.values())?;
+        let rejection = if exemptions.event_limits {
+            None
+        } else {
+            self.remove_over_limits(batch.tenant, &mut by_span)?
+        };
+        let pending = self.store_pending_events((batch.tenant, batch.epoch), by_span.values())?;
         self.join_events(pending, tombstones);
-        // Only after the join: events whose span is already stored do not count against the limit.
-        self.drop_excess_events()?;
+        if let Some(error) = rejection {
+            return Err(error);
+        }
         let spans = RowEdits { rows }.apply_to(batch)?;
-        self.codec.decode(batch.tenant, batch.epoch, spans).map(Some)
+        Ok(Some(self.codec.decode(batch.tenant, batch.epoch, spans)?))
     }
 
-    /// Adds pending events to stored spans, which are given by trace hash and span id.
+    /// Adds pending events to stored spans, which are given with their start times.
     pub(crate) fn join_events_for_spans(
         &self,
         tenant: TenantId,
-        spans: impl Iterator<Item = (u64, SpanId)>,
+        spans: impl Iterator<Item = (SpanKey, u64)>,
         tombstones: &TombstoneSet,
     ) {
         self.join_events(self.pending.for_spans(tenant, spans), tombstones);

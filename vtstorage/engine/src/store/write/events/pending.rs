@@ -2,39 +2,51 @@
 
 use crate::store::control::pending_events::PendingEventEntry;
 use crate::store::disk::{families, keys};
+use crate::store::policy::first_days::TenantFirstDays;
 use crate::store::write::EventJoiner;
 use common_model::erasure::{ErasureVerdict, TombstoneSet};
-use common_model::ids::TenantId;
+use common_model::ids::{Epoch, TenantId};
 use common_model::otlp::decode;
 use common_model::otlp::encode::protobuf;
 use common_model::span::Span;
+use common_model::time::UnixNanos;
 use rocksdb::WriteBatch;
 use std::time::Instant;
 use vtstorage_disk::error::StorageError;
+use xxhash_rust::xxh3::xxh3_64;
 
 impl EventJoiner {
-    /// Persists detached events and adds them to the pending index.
+    /// Persists detached events and adds them to the pending index. Returns an entry for each. Events that already wait
+    /// under the same epoch are not stored again, because several nodes may forward them.
     pub(super) fn store_pending_events<'s>(
         &self,
-        tenant: TenantId,
+        (tenant, epoch): (TenantId, Epoch),
         detached_events: impl IntoIterator<Item = &'s Span>,
     ) -> Result<Vec<PendingEventEntry>, StorageError> {
         let family = self.context.rocks.family(families::EVENTS)?;
         let mut batch = WriteBatch::default();
-        let mut entries = Vec::new();
+        let mut new = Vec::new();
+        let mut existing = Vec::new();
         for detached in detached_events {
-            let number = self.pending.next_number();
             let value = keys::events_value(tenant, &protobuf([detached]));
-            batch.put_cf(&family, keys::sequence(number), &value);
-            entries.push(index_entry(number, tenant, detached, &value));
+            let mut entry = index_entry(self.pending.next_number(), (tenant, epoch), detached, &value);
+            let mut copies = self.pending.for_spans(tenant, [(entry.key(), entry.time)].into_iter());
+            copies.retain(|copy| copy.content_hash == entry.content_hash);
+            if let Some(copy) = copies.iter().find(|copy| copy.epoch == epoch) {
+                existing.push(*copy);
+                continue;
+            }
+            entry.waiting_since = copies.first().map_or(entry.waiting_since, |copy| copy.waiting_since);
+            batch.put_cf(&family, keys::sequence(entry.number), &value);
+            new.push(entry);
         }
         self.context.rocks.write(batch)?;
-        entries.iter().for_each(|entry| self.pending.add(*entry));
-        Ok(entries)
+        new.iter().for_each(|entry| self.pending.add(*entry));
+        Ok([existing, new].concat())
     }
 
     /// Reads the events of an entry. Returns `None` if they have been joined or dropped in the meantime.
-    pub(super) fn read_pending_events(&self, entry: &PendingEventEntry) -> Result<Option<Span>, StorageError> {
+    pub(crate) fn read_pending_events(&self, entry: &PendingEventEntry) -> Result<Option<Span>, StorageError> {
         let rocks = &self.context.rocks;
         let family = rocks.family(families::EVENTS)?;
         let value = rocks.db().get_pinned_cf(&family, keys::sequence(entry.number))?;
@@ -42,15 +54,12 @@ impl EventJoiner {
     }
 
     /// Removes entries from the pending index and from disk. Returns the number of events in them.
-    pub(super) fn remove_pending_events(&self, entries: &[PendingEventEntry]) -> Result<u64, StorageError> {
-        self.delete_event_records(&self.pending.remove(entries))
-    }
-
-    fn delete_event_records(&self, entries: &[PendingEventEntry]) -> Result<u64, StorageError> {
+    pub(crate) fn remove_pending_events(&self, entries: &[PendingEventEntry]) -> Result<u64, StorageError> {
+        let entries = self.pending.remove(entries);
         if !entries.is_empty() {
             let family = self.context.rocks.family(families::EVENTS)?;
             let mut batch = WriteBatch::default();
-            for entry in entries {
+            for entry in &entries {
                 batch.delete_cf(&family, keys::sequence(entry.number));
             }
             self.context.rocks.write(batch)?;
@@ -58,15 +67,18 @@ impl EventJoiner {
         Ok(entries.iter().map(|entry| entry.events).sum())
     }
 
-    /// Drops events that have waited too long or exceed the size limit.
-    pub(crate) fn drop_excess_events(&self) -> Result<(), StorageError> {
-        let max_wait = self.context.config.storage_max_event_wait.as_duration();
-        let limit = self.context.config.storage_max_waiting_event_bytes.bytes();
-        let excess = self.pending.remove_excess(Instant::now(), max_wait, limit);
-        self.context
-            .counters
-            .dropped_events
-            .add(self.delete_event_records(&excess)?);
+    /// Deletes the events whose retention has ended, and those that have waited for longer than an operator allows.
+    pub(crate) fn expire_events(&self, stored_from: &TenantFirstDays) -> Result<(), StorageError> {
+        let is_expired = |entry: &PendingEventEntry| UnixNanos(entry.time).day() < stored_from.for_tenant(entry.tenant);
+        self.remove_pending_events(&self.pending.matching(is_expired))?;
+        if let Some(max_wait) = self.context.config.storage_max_event_wait {
+            let now = Instant::now();
+            let is_overdue = |entry: &PendingEventEntry| {
+                now.saturating_duration_since(entry.waiting_since) >= max_wait.as_duration()
+            };
+            let dropped = self.remove_pending_events(&self.pending.matching(is_overdue))?;
+            self.context.counters.dropped_events.add(dropped);
+        }
         Ok(())
     }
 
@@ -83,15 +95,16 @@ impl EventJoiner {
 
     /// Applies the tombstones to pending events, which may have arrived before the tombstones were installed.
     pub(crate) fn erase_from_events(&self, tombstones: &TombstoneSet) -> Result<(), StorageError> {
-        let mut candidates = self.pending.all();
-        candidates.retain(|entry| tombstones.may_contain(entry.trace.hash()));
-        for entry in candidates {
+        for entry in self
+            .pending
+            .matching(|entry| tombstones.may_contain(entry.trace.hash()))
+        {
             let Some(mut detached) = self.read_pending_events(&entry)? else {
                 continue;
             };
             let rewritten = match tombstones.apply(entry.tenant, &mut detached) {
                 ErasureVerdict::Unchanged => continue,
-                ErasureVerdict::Redacted => self.store_pending_events(entry.tenant, [&detached])?,
+                ErasureVerdict::Redacted => self.store_pending_events((entry.tenant, entry.epoch), [&detached])?,
                 ErasureVerdict::Erased => Vec::new(),
             };
             self.remove_pending_events(&[entry])?;
@@ -105,7 +118,7 @@ impl EventJoiner {
         let mut found = Vec::new();
         let scanned = self.context.rocks.scan(families::EVENTS, &[], |key, value| {
             let (tenant, detached) = decode_event_record(value)?;
-            found.push(index_entry(keys::parse_u64(key)?, tenant, &detached, value));
+            found.push(index_entry(keys::parse_u64(key)?, (tenant, Epoch(0)), &detached, value));
             Ok(())
         });
         if let Err(error) = &scanned
@@ -124,15 +137,17 @@ impl EventJoiner {
     }
 }
 
-fn index_entry(number: u64, tenant: TenantId, detached: &Span, value: &[u8]) -> PendingEventEntry {
+fn index_entry(number: u64, (tenant, epoch): (TenantId, Epoch), detached: &Span, value: &[u8]) -> PendingEventEntry {
     PendingEventEntry {
         number,
         tenant,
         trace: detached.trace_id,
         span: detached.span_id,
+        epoch,
+        bytes: value.len() as u64,
         time: detached.start.0,
         events: detached.events.len() as u64,
-        bytes: value.len() as u64,
+        content_hash: xxh3_64(value),
         waiting_since: Instant::now(),
     }
 }
