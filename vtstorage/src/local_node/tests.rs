@@ -5,20 +5,28 @@ use super::*;
 use crate::lifecycle::LocalMetadataStore;
 use crate::local_node::hint_recipient_lookup;
 use crate::snapshots::SnapshotManager;
+use bytes::Bytes;
 use common_cluster::{ClusterCommand, RequestPart, Slot, SlotSet, TransferSpec};
 use common_cluster::{ErasureChange, ErasureId, ErasureRequest, Extent, ExtentRange, PullScope, TieringState};
 use common_model::date::Date;
 use common_model::erasure::ErasureTarget;
-use common_model::ids::{Epoch, RequestId, TenantId};
+use common_model::ids::{Epoch, RequestId, SpanId, TenantId};
+use common_model::otlp::encode::protobuf;
+use common_model::span::detached_events::DETACHED_EVENT_KIND;
+use common_model::span::{Span, SpanEvent};
 use common_model::time::UnixNanos;
 use common_plan::query::{CatalogQuery, QueryPlan};
 use std::collections::BTreeSet;
-use vtstorage_engine::store::testing::{TODAY, assert_contains_exactly, message, open, spans, trace_id};
+use vtstorage_engine::store::testing::{TODAY, assert_contains_exactly, message, noon, open, spans, trace_id};
 use vtstorage_raft::testing::{new_member, single_node_cluster};
 
 /// Builds a write of ten spans, as another node sends it.
 fn replica_write(request: u128, epoch: Epoch, slots: u16) -> ReplicaWrite {
-    let payload = message("shop", spans(0, 10, 1));
+    write_with_payload(request, epoch, slots, message("shop", spans(0, 10, 1)))
+}
+
+/// Builds a write whose payload belongs to the first ten traces.
+fn write_with_payload(request: u128, epoch: Epoch, slots: u16, payload: Bytes) -> ReplicaWrite {
     let length = payload.len() as u32;
     let part = RequestPart {
         id: RequestId(request),
@@ -226,7 +234,7 @@ async fn a_node_that_was_drained_and_has_left_keeps_no_hints() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn write_for_a_lost_disk_is_not_stored_under_an_epoch_that_is_never_read() {
     let dir = tempfile::tempdir().unwrap();
-    let engine = open(dir.path(), &[]);
+    let engine = open(dir.path(), &["--storage.maxWaitingEventBytes=0"]);
     let cluster = Arc::new(single_node_cluster().await);
     let grace = Duration::from_secs(3_600);
     let local = LocalNode::new(engine.clone(), engine.hints(1 << 20), cluster.clone(), grace);
@@ -259,6 +267,19 @@ async fn write_for_a_lost_disk_is_not_stored_under_an_epoch_that_is_never_read()
     );
     recipients(cluster.id()).unwrap().deliver(hint).await.unwrap();
     assert_eq!(engine.epochs(), BTreeSet::from([state.epoch]));
+
+    // Its detached events are acknowledged too, so a full buffer does not hold them back.
+    let events = Span {
+        trace_id: trace_id(0),
+        span_id: SpanId([0xff; 8]),
+        kind: DETACHED_EVENT_KIND,
+        start: noon(),
+        events: vec![SpanEvent::default()],
+        ..Span::default()
+    };
+    let hint = write_with_payload(2, before.epoch, slots, protobuf([&events]).into());
+    recipients(cluster.id()).unwrap().deliver(hint).await.unwrap();
+    assert_eq!(engine.pending_events(|_| true).len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
