@@ -61,7 +61,7 @@ const LAYERS: &[(&str, &str)] = &[
         "vtstorage/engine/src/store",
         "setup < policy < disk < wal < memory < rollups < control < blocks|disk_monitor|span_codec|step_filter|wal_sync < \
          reclaim < corruption|dedup|digest_records|filter_builder|flush|rewrite|usage < expiry|merge|write < hints < \
-         erasure < inner < receive|standalone < maintenance < recovery < engine",
+         erasure < inner < receive|reinstate|standalone < maintenance < recovery < engine",
     ),
     (
         "vtselect/src",

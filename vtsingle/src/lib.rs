@@ -120,7 +120,7 @@ async fn run(
     tasks.spawn(backups.clone().run());
     tasks.spawn(settings.clone().report_pending_changes(config.confirmation.clone()));
     tasks.spawn(config.confirmation.clone().confirm_standalone(settings.clone()));
-    let admin_routes = internal_router(engine.clone())
+    let admin_routes = internal_router(engine.clone(), None)
         .merge(services.router())
         .merge(settings.router())
         .merge(standalone_status_router(

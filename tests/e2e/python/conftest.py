@@ -12,7 +12,7 @@ from opentelemetry.sdk.resources import Resource
 from sample_data import OLD_DAY, sample_traces, send
 from sending import TRANSPORTS, Service
 
-collect_ignore = [] if os.environ.get("TEST_LONG") else ["test_manual_clusters.py"]
+collect_ignore = [] if os.environ.get("TEST_LONG") else ["test_manual_clusters.py", "test_read_errors_in_clusters.py"]
 
 # Clean up on termination.
 signal.signal(signal.SIGTERM, signal.default_int_handler)

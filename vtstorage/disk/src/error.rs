@@ -2,20 +2,27 @@
 
 use common_model::otlp::wire::ProtobufError;
 use common_plan::contract::{QueryError, WriteError};
+use rocksdb::ErrorKind;
+use rustix::io::Errno;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// An error of the storage engine.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum StorageError {
-    /// RocksDB failed with an I/O error that does not indicate corruption.
+    /// RocksDB failed for a reason that says nothing about the stored data, such as too many open files.
     #[error("rocksdb: {0}")]
     RocksDb(String),
     /// The disk is full or a quota is exceeded. RocksDB resumes writes by itself once there is free space. After a
     /// quota error, it must be reopened.
     #[error("the disk is full: {0}")]
     DiskFull(String),
-    /// RocksDB found a checksum mismatch, or the disk failed to return stored data.
+    /// The disk failed with `EIO`. That may be a bad sector, or a network volume that has lost its connection and whose
+    /// data is intact. So nothing may be deleted because of it.
+    #[error("{0}")]
+    Io(String),
+    /// RocksDB found a checksum mismatch, or one of its files is missing.
     #[error("rocksdb: {0}")]
     RocksDbCorruption(String),
     /// Stored bytes cannot be decoded.
@@ -42,7 +49,7 @@ pub enum StorageError {
     #[error("cannot encode {subject}: {reason}")]
     Encode { subject: &'static str, reason: String },
     #[error("cannot start a thread: {0}")]
-    ThreadSpawn(Arc<std::io::Error>),
+    ThreadSpawn(Arc<io::Error>),
     /// A merge temporarily needs extra disk space.
     #[error("no merges while the disk is nearly full")]
     NoSpaceToMerge,
@@ -51,6 +58,11 @@ pub enum StorageError {
     NoSpaceToRewrite(#[from] SpaceShortage),
     #[error("RocksDB detected corruption, and rewrites no files until the damaged data has been located")]
     CompactionSuspended,
+    #[error("waiting for spans in memory to be flushed to blocks")]
+    FlushBehind,
+    /// A repair was about to replace data that is no longer damaged.
+    #[error("the data is readable again")]
+    ReadableAgain,
     /// Replaced blocks were not released in time, so their chunks cannot be deleted yet.
     #[error("a query or a transfer is still reading replaced blocks")]
     BlocksStillRead,
@@ -134,10 +146,20 @@ impl StorageError {
 
     /// True if stored data is corrupt or currently unreadable.
     pub fn is_unreadable_data(&self) -> bool {
-        self.is_corruption() || matches!(self, Self::RocksDb(_))
+        self.is_damage() || matches!(self, Self::RocksDb(_))
     }
 
-    /// True if stored data is missing or corrupt, so that retrying the read cannot help.
+    /// True if the error may be permanent, so that the data should be hidden and repaired until it can be read again.
+    pub fn is_damage(&self) -> bool {
+        self.is_corruption() || self.is_io()
+    }
+
+    /// True for [`Self::Io`].
+    pub fn is_io(&self) -> bool {
+        matches!(self, Self::Io(_))
+    }
+
+    /// True if stored data is missing, or was read and is invalid.
     pub fn is_corruption(&self) -> bool {
         matches!(
             self,
@@ -148,20 +170,36 @@ impl StorageError {
 
 impl From<rocksdb::Error> for StorageError {
     fn from(e: rocksdb::Error) -> Self {
-        let message = e.to_string();
-        let message_contains = |patterns: &[&str]| patterns.iter().any(|patterns| message.contains(patterns));
-        match e.kind() {
-            rocksdb::ErrorKind::Corruption => Self::RocksDbCorruption(message),
-            // The disk cannot return stored data. Other read errors, such as too many open files, may be transient.
-            rocksdb::ErrorKind::IOError if message_contains(&["Input/output error", "No such file"]) => {
-                Self::RocksDbCorruption(message)
-            }
-            rocksdb::ErrorKind::IOError if message_contains(&["No space left on device", "Disk quota exceeded"]) => {
-                Self::DiskFull(message)
-            }
-            _ => Self::RocksDb(message),
-        }
+        from_rocksdb(&e.kind(), e.to_string())
     }
+}
+
+fn from_rocksdb(kind: &ErrorKind, message: String) -> StorageError {
+    let contains = |text: &str| message.contains(text);
+    // RocksDB reports some failed system calls as corruption, with the original error in the message.
+    let is_system_error = *kind == ErrorKind::IOError || (*kind == ErrorKind::Corruption && contains("IO error"));
+    if !is_system_error {
+        return match kind {
+            ErrorKind::Corruption => StorageError::RocksDbCorruption(message),
+            _ => StorageError::RocksDb(message),
+        };
+    }
+    // The texts of `EIO` in glibc and in musl.
+    if contains("Input/output error") || contains("I/O error") {
+        StorageError::Io(format!("rocksdb: {message}"))
+    } else if contains("No such file") {
+        StorageError::RocksDbCorruption(message)
+    } else if contains("No space left on device") || contains("Disk quota exceeded") {
+        StorageError::DiskFull(message)
+    } else {
+        StorageError::RocksDb(message)
+    }
+}
+
+/// True if a system call failed with `EIO`, or the error wraps a [`StorageError::Io`].
+pub fn is_io_error(error: &io::Error) -> bool {
+    let wrapped = error.get_ref().and_then(|inner| inner.downcast_ref::<StorageError>());
+    Errno::from_io_error(error) == Some(Errno::IO) || wrapped.is_some_and(StorageError::is_io)
 }
 
 impl From<StorageError> for QueryError {
@@ -186,5 +224,22 @@ impl From<StorageError> for WriteError {
             },
             e => Self::Storage(e.to_string()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_read_is_never_corruption() {
+        for (kind, prefix) in [(ErrorKind::IOError, ""), (ErrorKind::Corruption, "Corruption: ")] {
+            let error = |cause: &str| from_rocksdb(&kind, format!("{prefix}IO error: While pread: 9.sst: {cause}"));
+            let failed_read = error("Input/output error");
+            assert!(failed_read.is_io() && failed_read.is_damage() && !failed_read.is_corruption());
+            assert!(!error("Stale file handle").is_damage());
+            assert!(error("No such file or directory").is_corruption());
+        }
+        assert!(from_rocksdb(&ErrorKind::Corruption, "Corruption: block checksum mismatch".into()).is_corruption());
     }
 }

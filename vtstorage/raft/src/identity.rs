@@ -276,7 +276,7 @@ fn parse_record(records: &[disk::MetaRecord]) -> io::Result<Option<IdentityRecor
 pub fn describe_cluster_at(path: &Path) -> Option<String> {
     let meta = path.join("meta");
     // Every RocksDB directory contains this file.
-    if !meta.join("CURRENT").exists() {
+    if meta.join("CURRENT").try_exists().is_ok_and(|exists| !exists) {
         return None;
     }
     match RocksDisk::load_read_only(&meta, MetaFamily::Node).and_then(|records| parse_record(&records)) {

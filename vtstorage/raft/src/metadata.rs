@@ -9,18 +9,30 @@ use common_cluster::{ClusterState, MembersKeyState};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use vtstorage_disk::error::is_io_error;
 use vtstorage_disk::reserve::DiskReserve;
+use vtstorage_disk::retry::{IO_ERROR_ADVICE, retry_after_io_errors};
 
 /// Opens the metadata directory, creating it if necessary. Blocks.
 ///
 /// # Errors
 /// Fails if the directory cannot be opened, or has lost writes that other nodes rely on.
 pub fn open(path: &Path, reserve: Arc<DiskReserve>) -> io::Result<RocksDisk> {
+    retry_after_io_errors(is_io_error, || try_open(path, reserve.clone())).map_err(|error| {
+        if is_io_error(&error) {
+            io::Error::other(format!("{}: {error}. {IO_ERROR_ADVICE}", path.display()))
+        } else {
+            error
+        }
+    })
+}
+
+fn try_open(path: &Path, reserve: Arc<DiskReserve>) -> io::Result<RocksDisk> {
     let corruption = match RocksDisk::open_with_reserve(path, Some(reserve.clone())) {
         Err(error) if error.kind() == io::ErrorKind::InvalidData => error,
         opened => return opened,
     };
-    if is_single_node_cluster(path) {
+    if is_single_node_cluster(path)? {
         tracing::error!(
             damage = %corruption,
             "the latest cluster metadata writes are lost; continuing, because no other node depends on them"
@@ -29,8 +41,9 @@ pub fn open(path: &Path, reserve: Arc<DiskReserve>) -> io::Result<RocksDisk> {
     }
     Err(io::Error::other(format!(
         "{}: the cluster metadata is damaged ({corruption}). This node may have lost its Raft vote, and must not vote \
-         again. Empty its --storageDataPath and start it: it joins as a new node and copies its data from the other \
-         replicas. See docs/operate/disaster-recovery.md",
+         again. Move its --storageDataPath aside and start it: it joins as a new node and copies its data from the other \
+         replicas. Keep the old directory until the cluster is in sync: it may have the only copy of some spans. See \
+         docs/operate/disaster-recovery.md",
         path.display()
     )))
 }
@@ -63,9 +76,11 @@ pub fn read_state(path: &Path) -> io::Result<Option<ClusterState>> {
 }
 
 /// True if the readable part of the metadata shows that this node was the only member.
-fn is_single_node_cluster(path: &Path) -> bool {
-    let state = RocksDisk::load_read_only(path, MetaFamily::State).and_then(raft::decode_state);
-    matches!(state, Ok(Some(state)) if state.members.len() < 2)
+fn is_single_node_cluster(path: &Path) -> io::Result<bool> {
+    match read_state(path) {
+        Err(error) if is_io_error(&error) => Err(error),
+        state => Ok(matches!(state, Ok(Some(state)) if state.members.len() < 2)),
+    }
 }
 
 #[cfg(test)]
@@ -125,7 +140,7 @@ mod tests {
                         }
                         Err(error) => {
                             assert_eq!(members, 3, "{error}");
-                            assert!(error.to_string().contains("Empty its --storageDataPath"), "{error}");
+                            assert!(error.to_string().contains("Move its --storageDataPath"), "{error}");
                         }
                     }
                 }

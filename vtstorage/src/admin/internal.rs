@@ -1,5 +1,6 @@
 //! Endpoints that act directly on the engine, for operators, tests and benchmarks.
 
+use crate::transfer::UnrepairablePartitions;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
@@ -30,16 +31,17 @@ pub const INTERNAL_REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
 ];
 
 #[derive(OpenApi)]
-#[openapi(paths(force_flush, force_merge, list_corruption, discard_corrupt_data))]
+#[openapi(paths(force_flush, force_merge, list_corruption, accept_damage))]
 pub(super) struct InternalApiDoc;
 
-/// Returns the internal routes.
-pub fn internal_router(engine: Arc<Engine>) -> Router {
+/// Returns the internal routes. `unrepairable` is `None` for a standalone store, which has no replicas.
+pub fn internal_router(engine: Arc<Engine>, unrepairable: Option<UnrepairablePartitions>) -> Router {
+    let accept = move |engine, audit| accept_damage(engine, unrepairable, audit);
     Router::new()
         .route("/internal/force_flush", post(force_flush))
         .route("/internal/force_merge", post(force_merge))
         .route("/internal/damage", get(list_corruption))
-        .route("/internal/damage/accept", post(discard_corrupt_data))
+        .route("/internal/damage/accept", post(accept))
         .layer(from_fn(count_requests))
         .with_state(engine)
 }
@@ -58,9 +60,9 @@ async fn list_corruption(State(engine): State<Arc<Engine>>) -> Response {
     Json(engine.corrupt_parts()).into_response()
 }
 
-/// Discards the corrupt data, so that it no longer counts as missing.
+/// Accepts the loss of damaged data, so that it no longer counts as missing.
 ///
-/// Responds once it is deleted.
+/// The data is read again first. What is still unreadable stays on disk, and is served again if it becomes readable.
 #[utoipa::path(
     post,
     path = "/internal/damage/accept",
@@ -68,19 +70,41 @@ async fn list_corruption(State(engine): State<Arc<Engine>>) -> Response {
     tag = "storage",
     responses(
         (status = 200, description = "The work is done", body = String),
+        (status = 409, description = "Other nodes may have replicas of some parts, which were not accepted", body = String),
         (status = 500, description = "The storage engine failed", body = String),
     )
 )]
-async fn discard_corrupt_data(State(engine): State<Arc<Engine>>, audit: AuditContext) -> Response {
-    let corrupt = engine.corrupt_parts();
-    audit.add_detail("damaged_parts", corrupt.len());
-    if !corrupt.is_empty() {
+async fn accept_damage(
+    State(engine): State<Arc<Engine>>,
+    unrepairable: Option<UnrepairablePartitions>,
+    audit: AuditContext,
+) -> Response {
+    if let Err(error) = engine.retry_corrupt_parts().await {
+        return operation_response("accept_damage", Err(error));
+    }
+    // A cluster node accepts a WAL loss by itself once no other replica is left.
+    let is_lost = |part: &CorruptPart| match &unrepairable {
+        Some(days) => part.received_between.is_none() && days.contains(part.day),
+        None => true,
+    };
+    let (lost, repairable): (Vec<_>, Vec<_>) = engine.corrupt_parts().into_iter().partition(is_lost);
+    audit.add_detail("damaged_parts", lost.len());
+    if !lost.is_empty() {
         tracing::warn!(
-            parts = corrupt.len(),
-            "data loss accepted: the damaged data is discarded"
+            parts = lost.len(),
+            "data loss accepted: the damaged data no longer counts as missing"
         );
     }
-    operation_response("accept_damage", engine.mark_repaired(corrupt).await)
+    let accepted = engine.accept_loss(lost).await;
+    if accepted.is_ok() && !repairable.is_empty() {
+        let message = format!(
+            "the loss of {} damaged parts was not accepted, because other nodes may have their spans. Wait for the \
+             repair, and start the nodes that are down. See VtDataDamaged in docs/runbooks.md\n",
+            repairable.len()
+        );
+        return (StatusCode::CONFLICT, message).into_response();
+    }
+    operation_response("accept_damage", accepted)
 }
 
 /// Flushes all spans to blocks.

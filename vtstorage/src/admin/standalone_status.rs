@@ -103,7 +103,7 @@ fn describe_faults(
         faults.push("the disk is nearly full, so spans are rejected (see VtReadOnly in docs/runbooks.md)".to_owned());
     }
     if stats.damaged > 0 {
-        faults.push("some stored data is corrupt (see VtDataDamaged in docs/runbooks.md)".to_owned());
+        faults.push("some stored data is unreadable or corrupt (see VtDataDamaged in docs/runbooks.md)".to_owned());
     }
     for name in failing_jobs {
         faults.push(format!("the background job {name} is failing: the log has its error"));

@@ -172,7 +172,7 @@ async fn run(
     );
     let queries = queries_router(service.running_queries().clone());
     let grpc = routes(service, grpc::routes(node.cluster.peer()), credentials).await;
-    let routes = internal_router(engine.clone())
+    let routes = internal_router(engine.clone(), Some(node.transfers.unrepairable()))
         .merge(in_sync_router(node.cluster.clone()))
         .merge(snapshot_router(node.snapshots.clone()))
         .merge(backups.router())

@@ -93,7 +93,16 @@ impl BackgroundJob for BlockRepair {
     /// A partition that fails does not block the others.
     async fn step(&mut self) -> Result<(), TransferError> {
         let mut result = Ok(());
-        for (day, parts) in group_by_day(self.context.replicas.corrupt_parts()) {
+        let damaged = group_by_day(self.context.replicas.corrupt_parts());
+        // What was found out about damage that has ended does not apply to later damage.
+        self.unrepairable.0.lock().retain(|day| damaged.contains_key(day));
+        self.emptied.retain(|day| damaged.contains_key(day));
+        self.last_epochs.retain(|day, _| damaged.contains_key(day));
+        self.partly_repaired.retain(|day, _| damaged.contains_key(day));
+        if damaged.is_empty() {
+            self.failed_sources.clear();
+        }
+        for (day, parts) in damaged {
             let outcome = self.repair_partition(day, parts).await;
             self.unrepairable.record(day, &outcome);
             match outcome {
@@ -193,7 +202,12 @@ impl BlockRepair {
             self.empty_partition(day).await?;
             return Ok(BlockRepairOutcome::Waiting);
         }
+        let generation = self.context.replicas.loss_generation();
         let spans = self.fetch_all(&parts, &plans, &state).await?;
+        if self.context.replicas.loss_generation() != generation {
+            // A block may have been readable for a while, so that its spans were not fetched.
+            return Ok(BlockRepairOutcome::Waiting);
+        }
         let is_repaired = |part: &CorruptPart| is_fully_repairable(part, &epochs, &plans);
         let (repaired, remaining): (Vec<CorruptPart>, Vec<CorruptPart>) = parts.into_iter().partition(is_repaired);
         self.context.replicas.sync().await?;
@@ -225,15 +239,16 @@ impl BlockRepair {
 
     /// Empties a partition whose index is corrupt, including its readable data.
     async fn empty_partition(&mut self, day: Date) -> Result<(), TransferError> {
+        self.context.replicas.drop_partition_for_repair(day).await?;
         tracing::warn!(%day, "the index of a partition is damaged: fetching the whole partition again");
         self.emptied.insert(day);
         // Spans written under the current epoch are dropped too.
         self.last_epochs.remove(&day);
-        Ok(self.context.replicas.drop_partition_for_repair(day).await?)
+        Ok(())
     }
 
     /// True if other nodes have part of the corrupt data, and it has not been fetched yet. Used when no node has all of
-    /// it, so that an operator who discards the rest loses only that.
+    /// it, so that an operator who accepts the loss of the rest loses only that.
     fn can_repair_partly(&self, day: Date, parts: &[CorruptPart], plans: &[ReadPlan]) -> bool {
         let is_fetched = self
             .partly_repaired

@@ -226,8 +226,8 @@ impl DiskMonitor {
         let Some(error) = rocks.fatal_error().filter(|_| self.failure.borrow().is_none()) else {
             return;
         };
-        if error.is_corruption() {
-            // A compaction hit a corrupt file. The next start disables compactions and searches for it.
+        if error.is_damage() {
+            // A compaction may have hit a damaged file. The next start disables compactions and searches for it.
             self.corruption.set_suspect(true);
         }
         tracing::error!(

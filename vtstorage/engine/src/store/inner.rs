@@ -6,7 +6,7 @@
 //! To avoid deadlocks, locks are acquired in this order:
 //!
 //! 1. The pass lock of `expiry`, then the compaction lock of `reclaimer`; or the state of `filter_builder` or of
-//!    `adjacency_builder`.
+//!    `adjacency_builder`; or the retry lock of the corruption tracker.
 //! 2. The commit lock of `blocks`: held to change the set of blocks and partitions, on disk and for queries. It is held
 //!    while chunks are written, which can take seconds. Appends and queries do not need it.
 //! 3. The state of `merges`; or the `writer` of `standalone` or `rollups`, or the `write_lock` of `variants` or of the

@@ -96,6 +96,12 @@ impl Merger {
     }
 
     fn run_task(&self, task: &MergeTask) -> Result<(), StorageError> {
+        if self.blocks.corruption().has_damaged_index(task.day) {
+            // The list of superseded rows may not have been loaded, and a merge would make them visible for good.
+            self.merges.plan_after_merge(task, true, &self.heads);
+            self.merges.end_task();
+            return Ok(());
+        }
         let mut outcome = self.merge(task);
         if matches!(outcome, Err(StorageError::NoSpaceToRewrite(_))) {
             // Returns the task to the queue.
@@ -103,8 +109,7 @@ impl Merger {
             self.merges.plan_all(&self.heads);
             return Err(StorageError::NoSpaceToMerge);
         }
-        let found_corruption =
-            outcome.as_ref().is_err_and(StorageError::is_corruption) && self.check_merge_inputs(task);
+        let found_corruption = outcome.as_ref().is_err_and(StorageError::is_damage) && self.check_merge_inputs(task);
         if let (Err(e), false) = (&outcome, found_corruption) {
             tracing::error!(error = %e, day = %task.day, "cannot merge small blocks; they stay as they are");
             self.context.counters.merge_failures.increment();

@@ -31,6 +31,7 @@
 //! | `expiry` | Deletes spans past their tenant's retention, and obsolete (full or downsampled) partition variants |
 //! | `inner` | `StoreInner`, which creates and connects all of the above, and the lock order |
 //! | `receive` | Stores the blocks of transfers |
+//! | `reinstate` | Serves damaged data again once it is readable |
 //! | `standalone` | The local metadata store, which takes the place of Raft in a standalone store |
 //! | `maintenance` | Retention, gauges and other periodic work |
 //! | `recovery` | Restores a consistent state after a crash or shutdown |
@@ -58,6 +59,7 @@ mod policy;
 mod receive;
 mod reclaim;
 mod recovery;
+mod reinstate;
 mod rewrite;
 mod rollups;
 mod setup;

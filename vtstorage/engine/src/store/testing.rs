@@ -7,7 +7,7 @@ mod records;
 pub use records::{visible_spans, write_spans};
 pub use vtstorage_format::testing::spans::*;
 
-use crate::store::disk::partition::PartitionState;
+use crate::store::disk::partition::{Partition, PartitionState};
 use crate::store::disk::summary_record::SummaryRecord;
 use crate::store::disk::{families, keys};
 use crate::store::engine::Engine;
@@ -257,11 +257,18 @@ pub fn assert_consistent(engine: &Engine) {
     assert_eq!(logged.sum::<usize>(), in_heads);
 }
 
-/// Quarantines one visible block of a day, as the scrubber does with an unreadable block.
+/// Corrupts one visible block of a day, and quarantines it as the scrubber would.
 pub async fn quarantine_one_block(engine: &Engine, day: Date) {
     // Merge first, so that no merge replaces the block in the meantime.
     engine.force_merge().await.unwrap();
     let block = engine.view().blocks().find(|block| block.day == day).unwrap().clone();
+    // Otherwise the block would be served again.
+    let rocks = &engine.inner.rocks;
+    let index = rocks.family(&Partition::new(day).index).unwrap();
+    rocks
+        .db()
+        .put_cf(&index, keys::header(block.id).unwrap(), b"junk")
+        .unwrap();
     let error = vtstorage_disk::error::StorageError::corrupt("block", "a test says so");
     engine.inner.blocks.quarantine_block(&block, &error);
     assert_eq!(engine.corrupt_part_count(), 1);

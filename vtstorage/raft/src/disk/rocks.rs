@@ -5,8 +5,8 @@ use super::{MetaBatch, MetaChange, MetaDisk, MetaFamily, MetaRecord};
 use common_macros::boxed_async;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
-    ColumnFamilyDescriptor, DBRecoveryMode, DBWithThreadMode, ErrorKind, IteratorMode, MultiThreaded, Options,
-    WriteBatch, WriteOptions,
+    ColumnFamilyDescriptor, DBRecoveryMode, DBWithThreadMode, IteratorMode, MultiThreaded, Options, WriteBatch,
+    WriteOptions,
 };
 use std::fmt;
 use std::io;
@@ -197,9 +197,11 @@ fn is_full(error: &rocksdb::Error) -> bool {
 }
 
 fn to_io_error(error: rocksdb::Error) -> io::Error {
-    match error.kind() {
-        ErrorKind::Corruption => io::Error::new(io::ErrorKind::InvalidData, error),
-        _ => io::Error::other(error),
+    let error = StorageError::from(error);
+    if error.is_corruption() {
+        io::Error::new(io::ErrorKind::InvalidData, error)
+    } else {
+        io::Error::other(error)
     }
 }
 

@@ -10,6 +10,7 @@ use common_model::ids::{RequestId, TenantId};
 use futures::StreamExt as _;
 use vtstorage_disk::error::StorageError;
 use vtstorage_engine::store::Engine;
+use vtstorage_engine::store::testing::faults::mark_index_corrupt;
 use vtstorage_engine::store::testing::{TODAY, assert_contains_exactly, message, open, spans, trace_id, write};
 
 /// Another replica of all spans written under the second epoch.
@@ -64,6 +65,7 @@ async fn partition_is_emptied_only_if_replicas_can_supply_all_of_it() {
     let other = Arc::new(MockSourceReplica::default());
     let context = transfer_context(other.clone(), engine.clone()).await;
 
+    mark_index_corrupt(&engine, TODAY);
     let index = CorruptPart {
         epoch: Some(2),
         ..CorruptPart::index(TODAY, &StorageError::Closed)

@@ -128,7 +128,8 @@ fn describe_problem(problem: NodeProblem, nodes: &str) -> String {
         NodeProblem::Unreachable => format!("no response from {nodes}"),
         NodeProblem::Stale => format!("stale replica (the node was down while spans were written): {nodes}"),
         NodeProblem::NoLease => {
-            format!("possibly stale (the cluster has no Raft leader, or the node has an erasure to apply): {nodes}")
+            let causes = "the node has damaged data or an erasure to apply, or the cluster has no Raft leader";
+            format!("possibly incomplete ({causes}): {nodes}")
         }
         NodeProblem::ReadFailed => format!("cannot read some of its data: {nodes}"),
     }

@@ -38,7 +38,7 @@ impl BlockSet {
         for service in view.catalog.services(tenant) {
             match view.catalog.names_with_marker(tenant, &service) {
                 // Queries cannot read these names either, and the other work of the caller must go on.
-                Err(error) if error.is_corruption() => self.record_index_corruption(day, &error),
+                Err(error) if error.is_damage() => self.record_index_corruption(day, &error),
                 names => unused.extend(names?.into_iter().map(|(name, _)| (service.clone(), name))),
             }
         }
@@ -67,6 +67,24 @@ impl BlockSet {
         services
             .into_iter()
             .try_for_each(|service| view.catalog.recount(tenant, service))
+    }
+
+    /// True if the catalog lacks names of a block, because they were removed while the block was hidden.
+    pub(crate) fn lacks_names_of(view: &PartitionView, block: &StoredBlock) -> Result<bool, StorageError> {
+        for tenant in block.summary.tenants.iter().copied() {
+            let mut missing = read_block_names(block, tenant)?;
+            let services: HashSet<Arc<str>> = missing.iter().map(|(service, _)| service.clone()).collect();
+            for service in services {
+                for (name, _) in view.catalog.names(tenant, &service)? {
+                    missing.remove(&(service.clone(), name));
+                }
+            }
+            let is_expected = |service: &str| view.catalog.may_lack_names(tenant, service);
+            if missing.iter().any(|(service, _)| !is_expected(service)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Removes from `unused` the names that occur in blocks not yet `visited`.

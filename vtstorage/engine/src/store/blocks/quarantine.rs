@@ -58,7 +58,7 @@ impl BlockSet {
                 block = id,
                 spans = rows,
                 why,
-                "found damaged data: it is excluded from queries until it is repaired from replicas"
+                "found damaged data: it is excluded from queries until it is readable again, or repaired from replicas"
             );
             self.context.counters.damaged_blocks.increment();
             self.context.rocks.stop_compactions(day);
@@ -67,9 +67,12 @@ impl BlockSet {
 
     /// Deletes corrupt parts whose spans have been repaired, and stops reporting them as missing.
     pub(crate) fn delete_repaired(&self, parts: &[CorruptPart]) -> Result<(), StorageError> {
+        let _commit = self.commit.lock();
+        // A block that is no longer recorded is served again, and must stay.
+        let is_hidden = |part: &&CorruptPart| part.block.is_none() || self.corruption.contains(part);
+        let parts: &[CorruptPart] = &Vec::from_iter(parts.iter().filter(is_hidden).cloned());
         let blocks = parts.iter().filter_map(|part| Some((part.day, BlockId(part.block?))));
         let blocks = blocks.collect::<Vec<_>>();
-        let _commit = self.commit.lock();
         let meta = self.context.rocks.family(families::META)?;
         let mut batch = WriteBatch::default();
         for (day, id) in &blocks {
@@ -88,7 +91,8 @@ impl BlockSet {
             let quarantine = self.context.rocks.family(families::QUARANTINE)?;
             batch.delete_range_cf(&quarantine, keys::sequence(0), keys::sequence(u64::MAX));
         }
-        self.context.rocks.write(batch)?;
+        // Synced, or a power failure could bring back the blocks without their entries in the record.
+        self.context.rocks.write_synced(batch)?;
         let referenced = self.corruption.remove(parts);
         self.context.counters.repaired_blocks.add(parts.len() as u64);
         let is_referenced = |block: &(Date, BlockId)| {

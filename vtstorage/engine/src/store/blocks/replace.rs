@@ -80,7 +80,7 @@ impl BlockSet {
     /// A corrupt index must not block an erasure. The filters stay true, and the erasure warns of the damaged files.
     fn remove_group_filters(&self, day: Date, blocks: impl Iterator<Item = BlockId>) -> Result<(), StorageError> {
         match self.group_filters.remove_for_blocks(day, blocks) {
-            Err(error) if error.is_corruption() => {
+            Err(error) if error.is_damage() => {
                 self.record_index_corruption(day, &error);
                 Ok(())
             }

@@ -86,7 +86,7 @@ impl BlockSet {
             let mut indexed = Vec::with_capacity(traces.len());
             let add = |(_, position), block| indexed.push((position, block));
             match self.lookup_in_partition(partition, tenant, &traces, add) {
-                Err(error) if error.is_corruption() => {
+                Err(error) if error.is_damage() => {
                     // Without the index, any block may hold any trace.
                     self.record_index_corruption(partition.day, &error);
                     let all = partition.blocks.iter();
@@ -111,10 +111,23 @@ impl BlockSet {
         for partition in self.partitions().values() {
             if BlockAdjacency::are_adjacent(day, partition.day) && !partition.blocks.of_tenant(tenant).is_empty() {
                 let outcome = self.lookup_in_partition(partition, tenant, traces, &mut visit);
-                if let Some(error) = outcome.as_ref().err().filter(|error| error.is_corruption()) {
+                if let Some(error) = outcome.as_ref().err().filter(|error| error.is_damage()) {
                     self.record_index_corruption(partition.day, error);
                 }
                 outcome?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Looks up evenly spread hashes, and so reads all filters of a partition's index. A scan reads none of them.
+    pub(crate) fn probe_index(&self, partition: &PartitionView) -> Result<(), StorageError> {
+        for (tenant, totals) in &partition.blocks.stats().by_tenant {
+            let rows: u64 = totals.iter().map(|total| total.rows).sum();
+            let probes = rows / ROWS_PER_PROBE + MIN_PROBES;
+            for probe in 0..probes {
+                let hash = u64::MAX / probes * probe;
+                self.lookup_in_partition(partition, *tenant, &[(hash, 0)], |_, _| {})?;
             }
         }
         Ok(())
@@ -191,6 +204,10 @@ impl BlockSet {
         Ok(())
     }
 }
+
+/// One piece of a file's filter covers several thousand traces.
+const ROWS_PER_PROBE: u64 = 1_024;
+const MIN_PROBES: u64 = 64;
 
 /// Approximate cost of a seek, measured in iterator steps.
 const STEPS_PER_SEEK: f64 = 16.0;

@@ -1,7 +1,7 @@
 //! Tracks the corrupt parts of the store, and the blocks that must be checked because a read failed.
 
 use super::signal::WorkerSignal;
-use crate::store::disk::corruption_record::{CorruptPart, CorruptionRecord};
+use crate::store::disk::corruption_record::{CorruptPart, CorruptionRecord, DELETED_FOR_REPAIR};
 use common_cluster::Extent;
 use common_model::date::Date;
 use common_model::time::{TimeRange, UnixNanos};
@@ -25,6 +25,10 @@ pub(crate) struct CorruptionTracker {
     pub(crate) was_suspect: bool,
     /// Wakes the scrubber.
     pub(crate) signal: WorkerSignal,
+    /// Stops the thread that reads hidden parts again.
+    pub(crate) retry_signal: WorkerSignal,
+    /// Held while a hidden part is read again and put back. It comes before all other locks.
+    pub(crate) retry_lock: Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -44,7 +48,7 @@ impl CorruptionTracker {
                 day = %part.day,
                 block = part.block,
                 why = part.reason,
-                "damaged data is excluded from queries; it will be repaired from replicas if there are any"
+                "damaged data is excluded from queries until it is readable again, or repaired from replicas"
             );
         }
         let was_suspect = record.suspect;
@@ -58,6 +62,8 @@ impl CorruptionTracker {
             suspects: Mutex::default(),
             was_suspect,
             signal: WorkerSignal::default(),
+            retry_signal: WorkerSignal::default(),
+            retry_lock: Mutex::default(),
         })
     }
 
@@ -70,10 +76,47 @@ impl CorruptionTracker {
         self.state.lock().record.all().count()
     }
 
+    /// Returns the parts that may become readable again. The index of a partition comes before its blocks.
+    pub(crate) fn parts_to_retry(&self) -> BTreeSet<CorruptPart> {
+        let state = self.state.lock();
+        let parts = state.record.hidden();
+        parts.filter(|part| part.can_be_retried()).cloned().collect()
+    }
+
+    /// True if the part has been neither repaired nor put back.
+    pub(crate) fn contains(&self, part: &CorruptPart) -> bool {
+        let record = &self.state.lock().record;
+        record.parts.contains(part) || record.accepted.contains(part)
+    }
+
     pub(crate) fn contains_block(&self, day: Date, block: BlockId) -> bool {
         let state = self.state.lock();
-        let mut parts = state.record.parts.iter();
+        let mut parts = state.record.hidden();
         parts.any(|part| part.day == day && part.block == Some(block.0))
+    }
+
+    pub(crate) fn has_hidden_parts(&self, day: Date) -> bool {
+        self.state.lock().record.hidden().any(|part| part.day == day)
+    }
+
+    /// True if the partition's index is damaged, and that has not been accepted.
+    pub(crate) fn has_damaged_index(&self, day: Date) -> bool {
+        let state = self.state.lock();
+        state.record.parts.iter().any(|part| part.day == day && part.is_index())
+    }
+
+    /// Returns a block that this process has hidden.
+    pub(crate) fn quarantined_block(&self, day: Date, block: BlockId) -> Option<Arc<StoredBlock>> {
+        self.state.lock().quarantined.get(&(day, block.0)).cloned()
+    }
+
+    /// Ends [`Self::block_compaction`], unless parts of the partition are hidden.
+    pub(crate) fn allow_compaction(&self, day: Date) {
+        self.update(|state| {
+            if state.record.hidden().all(|part| part.day != day) {
+                state.record.days.remove(&day);
+            }
+        });
     }
 
     /// Excludes the partition from compaction: its files are corrupt in a region that holds no live data.
@@ -129,17 +172,52 @@ impl CorruptionTracker {
 
     /// Records a corrupt part. Returns false if it was already recorded.
     pub(crate) fn add(&self, part: CorruptPart, block: Option<Arc<StoredBlock>>) -> bool {
-        let key = (part.day, part.block);
+        let held = block.map(|block| ((block.day, block.id.0), block));
         self.update(|state| {
-            let known = state.record.parts.iter().any(|known| (known.day, known.block) == key);
-            if !known {
-                state.record.days.insert(part.day);
-                state.record.parts.insert(part);
-                let held = key.1.zip(block).map(|(id, block)| ((key.0, id), block));
-                state.quarantined.extend(held);
-            }
-            !known
+            let is_new = state.record.add(part);
+            state.quarantined.extend(held.filter(|_| is_new));
+            is_new
         })
+    }
+
+    /// Stops reporting these parts as missing. They stay hidden until they are readable.
+    pub(crate) fn accept(&self, parts: &[CorruptPart]) -> Result<(), StorageError> {
+        self.update_durably(|record| {
+            for part in parts {
+                record.accepted.extend(record.parts.take(part));
+            }
+        })
+    }
+
+    /// Reports the index of a partition as missing again.
+    pub(crate) fn revoke_accepted_index(&self, day: Date) {
+        self.update(|state| {
+            let record = &mut state.record;
+            let is_index = |part: &CorruptPart| part.day == day && part.is_index();
+            record
+                .parts
+                .extend(record.accepted.iter().filter(|part| is_index(part)).cloned());
+            record.accepted.retain(|part| !is_index(part));
+        });
+    }
+
+    /// Must be called before a partition is deleted in order to be fetched again.
+    pub(crate) fn mark_deleted_for_repair(&self, day: Date) -> Result<(), StorageError> {
+        self.update_durably(|record| record.mark_index_deleted(day, DELETED_FOR_REPAIR))
+    }
+
+    /// Removes a part that is served again. `found` are blocks that were hidden by it, and remain so.
+    pub(crate) fn reinstate(&self, part: &CorruptPart, found: Vec<CorruptPart>) -> Result<(), StorageError> {
+        self.update_durably(|record| {
+            record.retain(|known| known != part);
+            for block in found {
+                record.add(block);
+            }
+        })?;
+        if let Some(id) = part.block {
+            self.state.lock().quarantined.remove(&(part.day, id));
+        }
+        Ok(())
     }
 
     /// Removes parts that are no longer missing. Returns their blocks, which older views may still reference.
@@ -151,6 +229,7 @@ impl CorruptionTracker {
                     state.record.lost = None;
                 }
                 state.record.parts.remove(part);
+                state.record.accepted.remove(part);
                 held.extend(part.block.and_then(|id| state.quarantined.remove(&(part.day, id))));
             }
             held
@@ -160,7 +239,7 @@ impl CorruptionTracker {
     /// Removes the parts of a partition that is no longer retained.
     pub(crate) fn forget_day(&self, day: Date) {
         self.update(|state| {
-            state.record.parts.retain(|part| part.day != day);
+            state.record.retain(|part| part.day != day);
             state.quarantined.retain(|(block_day, _), _| *block_day != day);
         });
     }
@@ -168,7 +247,7 @@ impl CorruptionTracker {
     /// Removes the parts of all partitions before `first_day`, which are no longer retained.
     pub(crate) fn forget_before(&self, first_day: Date) {
         self.update(|state| {
-            state.record.parts.retain(|part| part.day >= first_day);
+            state.record.retain(|part| part.day >= first_day);
             state.quarantined.retain(|(day, _), _| *day >= first_day);
         });
     }
@@ -190,6 +269,18 @@ impl CorruptionTracker {
 
     pub(crate) fn is_suspect(&self) -> bool {
         self.state.lock().record.suspect
+    }
+
+    /// Like [`Self::update`], but changes nothing unless the record can be written.
+    fn update_durably(&self, change: impl FnOnce(&mut CorruptionRecord)) -> Result<(), StorageError> {
+        let mut state = self.state.lock();
+        let mut record = state.record.clone();
+        change(&mut record);
+        record.write(&self.path)?;
+        state.record = record;
+        state.generation += 1;
+        metrics::gauge!("vt_damaged_blocks").set(state.record.all().count() as f64);
+        Ok(())
     }
 
     fn update<T>(&self, change: impl FnOnce(&mut CorruptionState) -> T) -> T {

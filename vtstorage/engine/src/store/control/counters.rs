@@ -78,7 +78,7 @@ counters! {
     scrubs = "vt_scrub_passes_total": "Completed scrubs (corruption checks) of all stored data",
     stored_hints = "vt_hints_stored_total": "Hints stored: writes for nodes that were unreachable",
     delivered_hints = "vt_hints_delivered_total": "Hints delivered to their target nodes",
-    unreadable_hints = "vt_hints_unreadable_total": "Hints that cannot be read: their target nodes stay out of sync",
+    unreadable_hints = "vt_hints_unreadable_total": "Corrupt hints: their target nodes stay out of sync",
     refused_hints = "vt_hints_refused_total": "Hints rejected because of --cluster.maxHintBytes",
     sync_failures = "vt_wal_sync_failures_total": "Failed WAL syncs",
 }

@@ -47,7 +47,7 @@ struct MergeQueue {
     recent: VecDeque<RecentBlock>,
     /// Pairs of blocks that share traces.
     split_trace_tasks: Vec<MergeTask>,
-    /// Blocks whose merge failed. They are not retried until a forced merge.
+    /// Blocks whose merge failed. They are not retried until a forced merge, or until damage has ended.
     failed: BTreeSet<BlockId>,
     forced: Vec<ForcedMergeWaiter>,
     /// True once the merge thread has exited.
@@ -117,6 +117,12 @@ impl MergeControl {
         state.plan_days(&partitions, &days);
         drop(state);
         self.signal.raise();
+    }
+
+    /// Like [`Self::plan_all`], but includes the blocks whose merge has failed.
+    pub(crate) fn retry_failed(&self, heads: &HeadManager) {
+        self.state.lock().failed.clear();
+        self.plan_all(heads);
     }
 
     /// Takes the next merge, newest partition first. It counts as active until [`Self::end_task`].

@@ -4,6 +4,7 @@
 use crate::store::blocks::BlockSet;
 use crate::store::control::background;
 use crate::store::control::context::StoreContext;
+use crate::store::disk::blocks::blocks_with_chunks;
 use crate::store::disk::partition::Partition;
 use crate::store::disk::{families, keys};
 use common_model::date::Date;
@@ -164,36 +165,60 @@ impl Scrubber {
         if self.blocks.corruption().is_suspect() {
             self.blocks.corruption().set_suspect(false);
             if self.blocks.corruption().was_suspect {
-                self.resume_compactions();
+                // They were disabled for all partitions while it was unknown which one has the corrupt file.
+                let days: Vec<Date> = self.blocks.partitions().keys().rev().copied().collect();
+                days.into_iter()
+                    .for_each(|day| self.resume_compactions(day, f64::INFINITY));
             }
         }
     }
 
-    /// Re-enables the compactions that were disabled for all partitions while it was unknown which one has the corrupt
-    /// file.
-    fn resume_compactions(&self) {
-        let days: Vec<Date> = self.blocks.partitions().keys().rev().copied().collect();
-        for day in days {
-            if self.blocks.corruption().is_compaction_blocked(day) {
-                continue;
-            }
-            // The pass has read the whole index, but only the chunks of live blocks. A compaction would also fail on
-            // corruption in other chunks.
-            let read = self.read_family(&Partition::new(day).chunks, None, Some(f64::INFINITY));
-            if self.blocks.corruption().signal.is_stopped() {
-                return;
-            }
-            if read.is_err_and(|error| error.is_corruption()) {
-                self.blocks.corruption().block_compaction(day);
-                continue;
-            }
-            self.context.rocks.resume_compactions(day);
-            // A query may have found corruption in the meantime. It records the corruption before it disables
-            // compactions, so either that thread or this one disables them last.
-            if self.blocks.corruption().is_compaction_blocked(day) {
-                self.context.rocks.stop_compactions(day);
+    /// Re-enables the compactions of a partition if they were disabled, and all its files are readable now. `rate` is in
+    /// bytes per second.
+    pub(crate) fn resume_compactions(&self, day: Date, rate: f64) {
+        let corruption = self.blocks.corruption();
+        let rocks = &self.context.rocks;
+        let is_blocked = corruption.is_compaction_blocked(day);
+        let is_disabled = is_blocked || rocks.are_compactions_stopped(day);
+        if !is_disabled || corruption.is_suspect() || corruption.has_hidden_parts(day) {
+            return;
+        }
+        // A compaction also reads the entries of deleted blocks.
+        let partition = Partition::new(day);
+        let mut families = [&partition.index, &partition.chunks].into_iter();
+        let mut read = families.try_for_each(|name| self.read_family(name, None, Some(rate)).map(drop));
+        if is_blocked {
+            read = read.and_then(|()| self.check_for_stray_chunks(day));
+        }
+        match read {
+            _ if corruption.signal.is_stopped() => {}
+            Err(error) if error.is_damage() => corruption.block_compaction(day),
+            Err(error) => tracing::debug!(%error, %day, "cannot check the files of a partition"),
+            Ok(()) => {
+                corruption.allow_compaction(day);
+                rocks.resume_compactions(day);
+                // A query may have found corruption in the meantime. It records the corruption before it disables
+                // compactions, so either that thread or this one disables them last.
+                if corruption.is_compaction_blocked(day) {
+                    rocks.stop_compactions(day);
+                }
             }
         }
+    }
+
+    /// Fails if a partition has chunks of unknown blocks, as after the loss of a file with tombstones. No compaction
+    /// removes them, so an erasure must keep reporting the partition as damaged.
+    fn check_for_stray_chunks(&self, day: Date) -> Result<(), StorageError> {
+        // Under this lock, no block is partly written or partly deleted.
+        let _commit = self.blocks.lock_commit();
+        let retired = self.blocks.retired_in(&[day]);
+        for id in blocks_with_chunks(&self.context.rocks, day) {
+            let id = id?;
+            if self.blocks.current_block(day, id).is_none() && !retired.contains(&(day, Some(id))) {
+                return Err(StorageError::corrupt("partition", "chunks without a block"));
+            }
+        }
+        Ok(())
     }
 
     /// Reads one item and returns its size in bytes.
@@ -212,8 +237,13 @@ impl Scrubber {
             ScrubItem::Index(day) => {
                 let name = Partition::new(day).index;
                 match self.read_family(&name, None, self.scrub_rate()) {
-                    Ok(bytes) => bytes,
-                    Err(error) if error.is_corruption() && self.context.rocks.has_family(&name) => {
+                    Ok(bytes) => {
+                        if let Some(rate) = self.scrub_rate() {
+                            self.resume_compactions(day, rate);
+                        }
+                        bytes
+                    }
+                    Err(error) if error.is_damage() && self.context.rocks.has_family(&name) => {
                         self.blocks.record_index_corruption(day, &error);
                         0
                     }
@@ -244,7 +274,7 @@ impl Scrubber {
     }
 
     fn handle_read_error(&self, block: &Arc<StoredBlock>, error: &StorageError) {
-        if error.is_corruption() {
+        if error.is_damage() {
             self.blocks.quarantine_block(block, error)
         } else {
             // A transient error, such as too many open files.
@@ -263,16 +293,24 @@ impl Scrubber {
         let day = block.day;
         let id = block.id;
         let expected = self.chunk_bytes(day, id);
-        let found = self
-            .blocks
-            .chunks()
-            .read_header(day, id)
-            .and_then(|_| self.read_family(&Partition::new(day).chunks, Some(id), None));
-        let found = match found {
+        let header = self.blocks.chunks().read_header(day, id);
+        match header.and_then(|_| self.verify_chunks(day, id, expected)) {
             // The block was merged away in the meantime.
-            _ if self.blocks.current_block(day, id).is_none() => return Ok(()),
-            found => found?,
-        };
+            _ if self.blocks.current_block(day, id).is_none() => Ok(()),
+            verified => verified,
+        }
+    }
+
+    /// Reads all entries of a partition's index, bypassing the caches.
+    pub(crate) fn verify_index(&self, day: Date) -> Result<(), StorageError> {
+        self.read_family(&Partition::new(day).index, None, Some(f64::INFINITY))?;
+        // The read ends early during a shutdown.
+        self.context.ensure_open()
+    }
+
+    /// Reads all chunks of a block, bypassing the caches. `expected` is their total size.
+    pub(crate) fn verify_chunks(&self, day: Date, id: BlockId, expected: u32) -> Result<(), StorageError> {
+        let found = self.read_family(&Partition::new(day).chunks, Some(id), None)?;
         let complete = expected == u32::MAX || found >= u64::from(expected);
         complete.then_some(()).ok_or_else(|| StorageError::MissingChunk {
             block: id.0,

@@ -10,14 +10,16 @@ use vtstorage_disk::error::StorageError;
 
 impl SpanDeduplicator {
     /// Loads the epoch groups. Call this before the WAL is replayed. The record is derived from the cluster state, so
-    /// the store can open without it.
-    pub(crate) fn recover_epoch_groups(&self) {
+    /// the store can open if it is corrupt.
+    pub(crate) fn recover_epoch_groups(&self) -> Result<(), StorageError> {
         match self.read_epoch_groups() {
             Ok(groups) => self.epoch_groups.recover(groups),
-            Err(error) => {
+            Err(error) if error.is_corruption() => {
                 tracing::warn!(%error, "spans in the WAL that were repeated across an epoch change may count twice")
             }
+            Err(error) => return Err(error),
         }
+        Ok(())
     }
 
     fn read_epoch_groups(&self) -> Result<EpochGroups, StorageError> {

@@ -129,6 +129,17 @@ impl<'a> RecordLookup<'a> {
         self.read(traces.map(|trace| (trace.hash(), trace)), true, &mut HashMap::new())
     }
 
+    /// True if a block or a head may have a record of any of the spans, in the same variant as `epoch`. Compares only
+    /// ids and start times.
+    pub(crate) fn has_any(&self, traces: impl Iterator<Item = TraceId>, epoch: Epoch) -> Result<bool, StorageError> {
+        let is_same_variant = |other: Epoch| other.is_downsampled() == epoch.is_downsampled();
+        let blocks = self.matching_rows_by_block(traces.map(|trace| (trace.hash(), trace)))?;
+        let mut in_blocks = blocks.iter().filter(|(block, _)| is_same_variant(block.epoch()));
+        let mut heads = self.view.batches().filter(|head| is_same_variant(head.batch.epoch));
+        Ok(in_blocks.any(|(_, rows)| !rows.is_empty())
+            || heads.any(|head| self.may_match_head(head) && !self.matching_head_rows(head).is_empty()))
+    }
+
     /// Reads the stored records and counts them per span key. `traces` yields each trace id with its hash.
     fn read(
         &self,

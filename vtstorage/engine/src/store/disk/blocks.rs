@@ -6,7 +6,7 @@ use super::rocks::RocksStore;
 use super::{families, keys};
 use common_model::date::Date;
 use common_model::ids::TenantId;
-use rocksdb::{Range, WriteBatch};
+use rocksdb::{Range, ReadOptions, WriteBatch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -33,6 +33,23 @@ pub(crate) struct NewBlock {
     pub(crate) sources: Vec<SourceRow>,
     /// Rows that were superseded while the block was being built.
     pub(crate) superseded: Arc<SupersededRows>,
+}
+
+/// Returns the ids of the blocks that have chunks in a partition, ascending. An error is the last item.
+pub(crate) fn blocks_with_chunks(rocks: &RocksStore, day: Date) -> impl Iterator<Item = Result<BlockId, StorageError>> {
+    let first_from = move |key: &[u8]| {
+        let mut options = ReadOptions::default();
+        options.set_total_order_seek(true);
+        options.fill_cache(false);
+        let family = rocks.family(&Partition::new(day).chunks)?;
+        let mut entries = rocks.db().raw_iterator_cf_opt(&family, options);
+        entries.seek(key);
+        entries.status()?;
+        Ok(entries.key().and_then(keys::chunk_block))
+    };
+    std::iter::successors(first_from(&[]).transpose(), move |previous| {
+        first_from(&keys::chunk_range(*previous.as_ref().ok()?).1).transpose()
+    })
 }
 
 /// Deletes the chunks of blocks, and then their orphan markers. No chunks may be written concurrently.

@@ -1,7 +1,7 @@
 //! Point-in-time copies of the data directory, made with hard links. A checkpoint takes neither time nor space until
 //! the store deletes files that it references.
 
-use super::directory::DataDirectory;
+use super::directory::{DataDirectory, exists};
 use super::rocks::RocksStore;
 use rocksdb::checkpoint::Checkpoint;
 use std::path::Path;
@@ -20,7 +20,7 @@ impl RocksStore {
 impl DataDirectory {
     /// Copies the store's metadata files into a RocksDB checkpoint.
     fn copy_metadata_files(&self, target: &Path) -> Result<(), StorageError> {
-        let corruption_file = Some(Self::CORRUPTION_FILE).filter(|name| self.data.join(name).exists());
+        let corruption_file = exists(&self.data.join(Self::CORRUPTION_FILE))?.then_some(Self::CORRUPTION_FILE);
         for name in Self::METADATA_FILES.into_iter().chain(corruption_file) {
             let from = self.data.join(name);
             let to = target.join(name);

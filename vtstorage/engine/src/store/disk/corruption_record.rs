@@ -8,6 +8,7 @@ use common_model::ids::Epoch;
 use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::path::Path;
 use utoipa::ToSchema;
 use vtstorage_disk::error::StorageError;
@@ -41,13 +42,13 @@ const ASSUMED_MAX_ARRIVAL_DELAY: u64 = NANOS_PER_DAY;
 
 impl CorruptPart {
     /// Creates the entry for a partition's unreadable index of blocks and traces.
-    pub fn index(day: Date, error: &StorageError) -> Self {
+    pub fn index(day: Date, reason: &dyn Display) -> Self {
         Self {
             day,
             block: None,
             epoch: None,
             starts: None,
-            reason: error.to_string(),
+            reason: reason.to_string(),
             received_between: None,
         }
     }
@@ -62,6 +63,16 @@ impl CorruptPart {
             reason: "the log lacks what came last, or a part of it".into(),
             received_between: Some(received_between),
         }
+    }
+
+    pub(crate) fn is_index(&self) -> bool {
+        self.block.is_none() && self.received_between.is_none()
+    }
+
+    /// True if a successful read proves that the part is intact. A block is compared with its header. But an index is
+    /// also readable after it was deleted, so it qualifies only if its reason is an error of RocksDB.
+    pub(crate) fn can_be_retried(&self) -> bool {
+        self.block.is_some() || (self.is_index() && self.reason.starts_with("rocksdb: "))
     }
 
     /// True if spans of this part may be in the time range and the extent.
@@ -83,6 +94,9 @@ impl CorruptPart {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct CorruptionRecord {
     pub(crate) parts: BTreeSet<CorruptPart>,
+    /// Parts whose loss an operator has accepted. They no longer count as missing, but stay on disk and are retried.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) accepted: BTreeSet<CorruptPart>,
     /// Partitions that RocksDB must not compact, because it would stop on their corrupt files.
     pub(crate) days: BTreeSet<Date>,
     /// True if RocksDB has stopped on a corrupt file in an unknown partition.
@@ -92,6 +106,9 @@ pub(crate) struct CorruptionRecord {
     pub(crate) lost: Option<(u64, u64)>,
 }
 
+/// The reason of an index part whose partition was deleted in order to be fetched again.
+pub(crate) const DELETED_FOR_REPAIR: &str = "the partition was deleted, and is being fetched from replicas";
+
 const FILE_PREFIX: &str = "vtstorage damage 1 ";
 
 impl CorruptionRecord {
@@ -100,7 +117,36 @@ impl CorruptionRecord {
         self.parts.iter().cloned().chain(self.lost.map(CorruptPart::wal_loss))
     }
 
-    /// Reads the file. A missing file is an empty record. If the file is unreadable, the whole store is suspect and
+    /// Returns the parts that are still on disk but not served, whether or not their loss was accepted.
+    pub(crate) fn hidden(&self) -> impl Iterator<Item = &CorruptPart> {
+        self.parts.iter().chain(&self.accepted)
+    }
+
+    /// Adds a part. Returns false if it was already recorded.
+    pub(crate) fn add(&mut self, part: CorruptPart) -> bool {
+        if self
+            .hidden()
+            .any(|known| (known.day, known.block) == (part.day, part.block))
+        {
+            return false;
+        }
+        self.days.insert(part.day);
+        self.parts.insert(part)
+    }
+
+    pub(crate) fn retain(&mut self, keep: impl Fn(&CorruptPart) -> bool) {
+        self.parts.retain(&keep);
+        self.accepted.retain(&keep);
+    }
+
+    /// Records that the index of a partition is deleted, in place of any earlier damage to it, so that it is not
+    /// [retried](CorruptPart::can_be_retried).
+    pub(crate) fn mark_index_deleted(&mut self, day: Date, reason: &str) {
+        self.retain(|part| part.day != day || !part.is_index());
+        self.parts.insert(CorruptPart::index(day, &reason));
+    }
+
+    /// Reads the file. A missing file is an empty record. If the file is corrupt, the whole store is suspect and
     /// spans of any time may be missing, because a WAL loss is recorded nowhere else.
     pub(crate) fn read(path: &Path) -> Result<Self, StorageError> {
         let Some(text) = directory::read(path)? else {
@@ -127,7 +173,17 @@ impl CorruptionRecord {
         let (checksum, fields) = text.strip_prefix(FILE_PREFIX)?.split_once('\n')?;
         let fields = fields.trim_end();
         let is_valid = u64::from_str_radix(checksum, 16).ok()? == xxh3_64(fields.as_bytes());
-        serde_json::from_str(fields).ok().filter(|_| is_valid)
+        let mut record: Self = serde_json::from_str(fields).ok().filter(|_| is_valid)?;
+        // Up to 0.7.0, a repair kept the reason when it deleted a partition. It only removed the day from `days`.
+        let indexes = record
+            .parts
+            .iter()
+            .filter(|part| part.is_index() && part.can_be_retried());
+        let days: BTreeSet<Date> = indexes.map(|part| part.day).collect();
+        for day in &days - &record.days {
+            record.mark_index_deleted(day, DELETED_FOR_REPAIR);
+        }
+        Some(record)
     }
 }
 
@@ -156,8 +212,8 @@ mod tests {
             let record = CorruptionRecord {
                 parts: [part(Date(3), Some(4)), part(Date(9), None)].into(),
                 days: [Date(3), Date(9)].into(),
-                suspect: false,
                 lost,
+                ..CorruptionRecord::default()
             };
             record.write(&path).unwrap();
             assert_eq!(CorruptionRecord::read(&path).unwrap(), record);
@@ -170,6 +226,24 @@ mod tests {
             let unknown = CorruptionRecord::read(&path).unwrap();
             assert!(unknown.suspect && CorruptPart::wal_loss(unknown.lost.unwrap()).affects(TimeRange::ALL, None));
         }
+    }
+
+    #[test]
+    fn index_that_an_earlier_release_deleted_for_a_repair_is_not_retried() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("damage");
+        let error = StorageError::RocksDbCorruption("IO error: Input/output error".into());
+        let record = CorruptionRecord {
+            parts: [Date(3), Date(4)].map(|day| CorruptPart::index(day, &error)).into(),
+            days: [Date(3)].into(),
+            ..CorruptionRecord::default()
+        };
+        record.write(&path).unwrap();
+        let parts = CorruptionRecord::read(&path).unwrap().parts;
+        assert_eq!(
+            Vec::from_iter(parts.iter().map(CorruptPart::can_be_retried)),
+            [true, false]
+        );
     }
 
     #[test]

@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use vtstorage_disk::directory::{create_synced_directory, sync_directory};
-use vtstorage_disk::error::StorageError;
+use vtstorage_disk::error::{StorageError, is_io_error};
 use vtstorage_disk::reserve::DiskReserve;
 
 /// The format version of a new directory.
@@ -116,12 +116,13 @@ fn directory_error(path: &Path, reason: &dyn std::fmt::Display) -> StorageError 
     StorageError::Directory(format!("{}: {reason}", path.display()))
 }
 
-/// Like [`directory_error`] for an I/O error, but reports a full disk as a distinct error.
+/// Like [`directory_error`] for an I/O error, but reports a full disk and `EIO` as distinct errors.
 pub(crate) fn file_error(path: &Path, error: &std::io::Error) -> StorageError {
     match error.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
             StorageError::DiskFull(format!("{}: {error}", path.display()))
         }
+        _ if is_io_error(error) => StorageError::Io(format!("{}: {error}", path.display())),
         _ => directory_error(path, error),
     }
 }
@@ -184,12 +185,17 @@ fn incarnation(path: &Path) -> Result<Incarnation, StorageError> {
     Ok(id)
 }
 
+/// Unlike [`Path::exists`], this does not take a file for missing because the disk failed.
+pub(crate) fn exists(path: &Path) -> Result<bool, StorageError> {
+    path.try_exists().map_err(|e| file_error(path, &e))
+}
+
 /// Reads a file if it exists. Invalid UTF-8 is replaced, so that the caller detects it like any other invalid content.
 pub(super) fn read(path: &Path) -> Result<Option<String>, StorageError> {
     match fs::read(path) {
         Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
         Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
-        Err(e) => Err(directory_error(path, &e)),
+        Err(e) => Err(file_error(path, &e)),
     }
 }
 

@@ -1,7 +1,7 @@
 //! The store's wrapper around RocksDB: column families, writes and memtable flushes. It treats keys and values as
 //! opaque bytes.
 
-use super::directory::DataDirectory;
+use super::directory::{DataDirectory, exists};
 use super::families::{FIXED, META, MIB, WAL, WRITE_BUFFER_BYTES, block_cache, database_options, family_options};
 use super::keys;
 use super::partition::Partition;
@@ -77,7 +77,7 @@ impl RocksStore {
         let mut options = database_options(free, cache_bytes)?;
         options.set_db_write_buffer_size(write_buffer_bytes);
         let mut names: BTreeSet<String> = FIXED.map(String::from).into();
-        if directory.data.join("CURRENT").exists() {
+        if exists(&directory.data.join("CURRENT"))? {
             names.extend(DB::list_cf(&options, &directory.data)?);
         }
         let family = |name: &String| {

@@ -18,6 +18,9 @@ use std::path::{Path, PathBuf};
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::BlockHeader;
 
+/// The reason of the parts that are missing from a salvaged store.
+const SKIPPED_BY_RESTORE: &str = "corrupt backup: the restore skipped a damaged file";
+
 /// The reason why a checkpoint cannot be used without its lost files.
 #[derive(Debug, thiserror::Error)]
 pub enum SalvageError {
@@ -167,7 +170,7 @@ fn record_lost_tables(
             // Other files may now hold chunks of incomplete or deleted blocks, which an erasure cannot reach.
             record.days.insert(day);
             if !Partition::is_chunks(family) {
-                add_part(record, lost_index(day));
+                record.mark_index_deleted(day, SKIPPED_BY_RESTORE);
             }
         }
     }
@@ -199,32 +202,20 @@ fn record_incomplete_blocks(
                 block: Some(id.0),
                 epoch: Some(header.epoch.placement_epoch().0),
                 starts: Some((header.min_start, header.max_start)),
-                ..lost_index(day)
+                ..CorruptPart::index(day, &SKIPPED_BY_RESTORE)
             };
-            add_part(record, part);
+            record.add(part);
         }
         Ok(())
     });
     match scanned {
         // The index was already corrupt when the checkpoint was made.
-        Err(error) if error.is_corruption() => add_part(record, CorruptPart::index(day, &error)),
+        Err(error) if error.is_corruption() => {
+            record.add(CorruptPart::index(day, &error));
+        }
         scanned => scanned?,
     }
     Ok(())
-}
-
-fn lost_index(day: Date) -> CorruptPart {
-    CorruptPart::index(
-        day,
-        &StorageError::corrupt("backup", "the restore skipped a damaged file"),
-    )
-}
-
-fn add_part(record: &mut CorruptionRecord, part: CorruptPart) {
-    let is_same = |known: &CorruptPart| known.day == part.day && known.block == part.block;
-    if !record.parts.iter().any(is_same) {
-        record.parts.insert(part);
-    }
 }
 
 /// The arrival times of the lost records were lost with them.

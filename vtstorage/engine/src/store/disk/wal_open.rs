@@ -1,10 +1,11 @@
 //! Opens RocksDB even if its log is corrupt. One unreadable record must neither prevent the store from opening nor
 //! cause the loss of later records.
 
+use super::directory::file_error;
 use super::keys;
 use super::sync_marker::WalSyncMarker;
 use common_model::time::UnixNanos;
-use rocksdb::{ColumnFamilyDescriptor, DB, DBRecoveryMode, ErrorKind, Options};
+use rocksdb::{ColumnFamilyDescriptor, DB, DBRecoveryMode, Options};
 use std::fs::{DirEntry, File};
 use std::io;
 use std::path::Path;
@@ -30,7 +31,7 @@ pub(crate) fn open(
     let open_with_mode = |mode| {
         let mut options = options.clone();
         options.set_wal_recovery_mode(mode);
-        DB::open_cf_descriptors(&options, path, families())
+        DB::open_cf_descriptors(&options, path, families()).map_err(StorageError::from)
     };
     let reaches_synced_marker =
         |last: &Option<WalSyncMarker>| last.map_or(0, |marker| marker.number) >= synced_marker.unwrap_or_default();
@@ -48,10 +49,10 @@ pub(crate) fn open(
             };
             return Ok((db, found));
         }
-        Err(error) if error.kind() == ErrorKind::Corruption => {
+        Err(error) if error.is_corruption() => {
             tracing::info!(%error, "the WAL was not closed cleanly: the previous process was killed, or its host stopped");
         }
-        Err(error) => return Err(error.into()),
+        Err(error) => return Err(error),
     }
     let last = last_readable_marker(options, path);
     if last.as_ref().is_ok_and(reaches_synced_marker) {
@@ -60,9 +61,13 @@ pub(crate) fn open(
     }
     let since = match last {
         Ok(Some(marker)) => marker.time,
+        Err(error) if !error.is_corruption() => return Err(error),
         // Must be determined before RocksDB deletes the logs that it has replayed.
         _ => oldest_log_time(path),
     };
+    // This mode also skips the rest of a log after an I/O error, and then deletes it. The earlier attempts have not read
+    // past the corrupt record. Reading the logs now detects such errors, and leaves them in the page cache.
+    read_logs(path).map_err(|error| file_error(path, &error))?;
     let db = open_with_mode(DBRecoveryMode::SkipAnyCorruptedRecord)?;
     Ok((db, WalIntegrity::Corrupt { since }))
 }
@@ -85,6 +90,13 @@ fn read_marker(db: &DB) -> Result<Option<WalSyncMarker>, StorageError> {
 fn list_log_files(path: &Path) -> io::Result<impl Iterator<Item = DirEntry>> {
     let files = std::fs::read_dir(path)?.flatten();
     Ok(files.filter(|file| file.path().extension().is_some_and(|extension| extension == "log")))
+}
+
+fn read_logs(path: &Path) -> io::Result<()> {
+    for log in list_log_files(path)? {
+        io::copy(&mut File::open(log.path())?, &mut io::sink())?;
+    }
+    Ok(())
 }
 
 /// Syncs the log files directly. This works without RocksDB, because it passes each write to the operating system

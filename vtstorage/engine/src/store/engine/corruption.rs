@@ -48,15 +48,54 @@ impl Engine {
         self.inner.blocks.corruption().accept_wal_loss();
     }
 
-    /// Drops a whole partition, including its readable data, so that it can be fetched again without its corrupt files.
+    /// Reads all damaged parts now, and serves those that verify. This also happens in the background.
+    ///
+    /// # Errors
+    /// If no thread can be started.
+    pub async fn retry_corrupt_parts(&self) -> Result<(), StorageError> {
+        let inner = self.inner.clone();
+        blocking(move || {
+            inner.retry_hidden_parts();
+            Ok(())
+        })
+        .await
+    }
+
+    /// Stops reporting these parts as missing. Blocks stay on disk, and are served again if they become readable.
     ///
     /// # Errors
     /// On a disk error.
+    pub async fn accept_loss(&self, parts: Vec<CorruptPart>) -> Result<(), StorageError> {
+        let inner = self.inner.clone();
+        blocking(move || {
+            let (kept, gone): (Vec<_>, Vec<_>) = parts.into_iter().partition(CorruptPart::can_be_retried);
+            if !kept.is_empty() {
+                inner.blocks.corruption().accept(&kept)?;
+            }
+            if !gone.is_empty() {
+                inner.blocks.delete_repaired(&gone)?;
+            }
+            inner.merges.retry_failed(&inner.heads);
+            Ok(())
+        })
+        .await
+    }
+
+    /// Drops a whole partition, including its readable data, so that it can be fetched again without its corrupt files.
+    ///
+    /// # Errors
+    /// On a disk error, or if its index is readable again.
     pub async fn drop_partition_for_repair(&self, day: Date) -> Result<(), StorageError> {
         let inner = self.inner.clone();
         blocking(move || {
+            inner.retry_hidden_parts();
             {
                 let _commit = inner.blocks.lock_commit();
+                let corruption = inner.blocks.corruption();
+                if !corruption.has_damaged_index(day) {
+                    return Err(StorageError::ReadableAgain);
+                }
+                corruption.mark_deleted_for_repair(day)?;
                 inner.blocks.retire_partitions(&[day])?;
             }
             inner.blocks.purge()

@@ -123,6 +123,7 @@ impl Engine {
         engine.spawn_worker("vt-maintenance", StoreInner::run_maintenance)?;
         engine.spawn_worker("vt-expiry", |store| store.expiry.run())?;
         engine.spawn_worker("vt-scrub", move |_| scrubber.run())?;
+        engine.spawn_worker("vt-retry", StoreInner::run_retries)?;
         engine.spawn_worker("vt-sync", |store| store.syncer.run())?;
         engine.spawn_worker("vt-weigh", |store| store.usage.run())?;
         engine.spawn_worker("vt-filter", |store| store.filter_builder.run())?;
@@ -414,6 +415,7 @@ fn stop(inner: &StoreInner, threads: Vec<JoinHandle<()>>) {
     inner.rollups.cancel_builds();
     inner.syncer.stop();
     inner.blocks.corruption().signal.stop();
+    inner.blocks.corruption().retry_signal.stop();
     inner.reclaimer.stop();
     for thread in threads {
         if thread.join().is_err() {

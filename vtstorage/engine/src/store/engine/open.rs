@@ -19,11 +19,16 @@ use common_model::date::Date;
 use common_plan::query::scalar::format_rfc3339;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
+use vtstorage_disk::retry::{IO_ERROR_ADVICE, retry_after_io_errors};
 use vtstorage_disk::sync_marker_file::SyncMarkerFile;
 use vtstorage_format::block::BlockId;
 
 /// Opens the directory and recovers all acknowledged writes. No background thread runs yet.
 pub(super) fn open(config: &StorageConfig, environment: &StoreEnvironment) -> Result<Arc<StoreInner>, StorageError> {
+    retry_after_io_errors(StorageError::is_io, || try_open(config, environment)).map_err(add_advice)
+}
+
+fn try_open(config: &StorageConfig, environment: &StoreEnvironment) -> Result<Arc<StoreInner>, StorageError> {
     loop {
         let directory = DataDirectory::open(&config.storage_data_path)?;
         let reserve = directory.reserve.clone();
@@ -57,8 +62,7 @@ fn open_directory(
             "the flags for caches allow more than the memory budget of {allowed}: the process may be killed"
         );
     }
-    let opened =
-        open_database(directory, &config, caches, &environment, &corruption).map_err(explain_fatal_corruption)?;
+    let opened = open_database(directory, &config, caches, &environment, &corruption)?;
     let rocks = Arc::new(opened.rocks);
     let chunks = Arc::new(ChunkStore::new(rocks.clone(), caches));
     let recovered = recovery::load(
@@ -68,8 +72,7 @@ fn open_directory(
         &config,
         &environment,
         opened.wal_integrity,
-    )
-    .map_err(explain_fatal_corruption)?;
+    )?;
     let flushed = recovered.flushed;
     let next_block = BlockId(recovered.next_block);
     let rollups = RollupStore::open(
@@ -88,9 +91,9 @@ fn open_directory(
         recovered,
         rollups,
     );
-    inner.writer.deduplicator().recover_epoch_groups();
+    inner.writer.deduplicator().recover_epoch_groups()?;
     let replay = WalReplay::new(&inner.context, &inner.heads, &corruption, &inner.writer, flushed);
-    let is_wal_corrupt = replay.run().map_err(explain_fatal_corruption)?;
+    let is_wal_corrupt = replay.run()?;
     let may_lack_spans = opened.may_have_lost_writes || is_wal_corrupt;
     inner.context.counters.log_losses.add(u64::from(may_lack_spans));
     inner.eraser.load_erasures()?;
@@ -177,13 +180,15 @@ fn open_database(
     })
 }
 
-/// Adds recovery instructions to a corruption error that prevents opening the directory, as opposed to one in a single
-/// block.
-fn explain_fatal_corruption(error: StorageError) -> StorageError {
-    if error.is_corruption() {
+/// Adds recovery instructions to an error that prevents opening the directory, as opposed to one in a single block.
+fn add_advice(error: StorageError) -> StorageError {
+    if error.is_io() {
+        StorageError::Directory(format!("cannot be read: {error}. {IO_ERROR_ADVICE}"))
+    } else if error.is_corruption() {
         StorageError::Directory(format!(
-            "damaged and cannot be opened: {error}. If other nodes have replicas, empty the directory and restart: the \
-             node copies its data from them. Otherwise restore a backup. See docs/operate/disaster-recovery.md"
+            "damaged and cannot be opened: {error}. Move the directory aside, and keep it until its spans are back. If \
+             other nodes have replicas, restart: the node copies its data from them. Otherwise restore a backup. See \
+             docs/operate/disaster-recovery.md"
         ))
     } else {
         error

@@ -261,8 +261,9 @@ impl HintLog {
             Err(_) if !self.index.lock().contains(target, number) => Ok(None),
             Err(e) if e.is_unreadable_data() => {
                 if self.unreadable.lock().insert(number) {
-                    self.context.counters.unreadable_hints.increment();
-                    tracing::error!(error = %e, %target, number, "cannot read a hint; its target node stays out of sync");
+                    // The counter raises an alert until the next start, and other errors may pass.
+                    self.context.counters.unreadable_hints.add(e.is_corruption().into());
+                    tracing::error!(error = %e, %target, number, "cannot read a hint; its target node is out of sync until a retry succeeds");
                 }
                 Ok(None)
             }

@@ -269,7 +269,7 @@ fn describe_gauges() {
         ),
         (
             "vt_damaged_blocks",
-            "Unreadable parts of the stored data; queries omit them until they are repaired from replicas",
+            "Unreadable parts of the stored data; queries omit them until they are readable again or repaired",
         ),
         (
             "vt_free_disk_space_bytes",

@@ -3,6 +3,7 @@
 
 use super::summaries::SummaryRecovery;
 use crate::store::control::corruption::CorruptionTracker;
+use crate::store::disk::blocks::blocks_with_chunks;
 use crate::store::disk::catalog::PartitionCatalog;
 use crate::store::disk::chunks::ChunkStore;
 use crate::store::disk::corruption_record::CorruptPart;
@@ -12,7 +13,6 @@ use crate::store::disk::rocks::RocksStore;
 use crate::store::disk::summary_record::SummaryRecord;
 use crate::store::memory::view::PartitionView;
 use common_model::date::Date;
-use rocksdb::ReadOptions;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -66,14 +66,14 @@ fn restore_superseded(block: &StoredBlock, record: &[u8]) -> Result<(), StorageE
     Ok(())
 }
 
-/// Records the partition's index as corrupt if `error` indicates permanent corruption. Any other error is returned.
+/// Records the partition's index as corrupt if `error` may be permanent. Any other error is returned.
 fn handle_index_error(
     rocks: &RocksStore,
     corruption: &CorruptionTracker,
     day: Date,
     error: StorageError,
 ) -> Result<(), StorageError> {
-    if !error.is_corruption() {
+    if !error.is_damage() {
         return Err(error);
     }
     tracing::error!(
@@ -136,6 +136,8 @@ impl<'a> BlockLoader<'a> {
         });
         if let Err(error) = scanned {
             handle_index_error(rocks, self.corruption, self.day, error)?;
+            // Other blocks may be missing now than when the loss was accepted.
+            self.corruption.revoke_accepted_index(self.day);
             summaries.mark_incomplete();
             return self.discover_from_chunks(rocks, partition);
         }
@@ -177,14 +179,9 @@ impl<'a> BlockLoader<'a> {
 
     /// Finds blocks through their chunks. This is the fallback when the header records cannot be scanned.
     fn discover_from_chunks(&mut self, rocks: &RocksStore, partition: &Partition) -> Result<(), StorageError> {
-        let mut options = ReadOptions::default();
-        options.set_total_order_seek(true);
-        options.fill_cache(false);
-        let chunks = rocks.family(&partition.chunks)?;
         let index = rocks.family(&partition.index)?;
-        let mut entries = rocks.db().raw_iterator_cf_opt(&chunks, options);
-        entries.seek_to_first();
-        while let Some(id) = entries.key().and_then(keys::chunk_block) {
+        // The whole partition already counts as incomplete, so it does not matter if this stops early.
+        for id in blocks_with_chunks(rocks, self.day).map_while(Result::ok) {
             match rocks.db().get_cf(&index, keys::header(id)?) {
                 Ok(Some(header)) => {
                     if let Some(record) = self.summarize(id, &header)? {
@@ -194,7 +191,6 @@ impl<'a> BlockLoader<'a> {
                 Ok(None) => {}
                 Err(error) => self.quarantine(id, &StorageError::from(error)),
             }
-            entries.seek(keys::chunk_range(id).1);
         }
         Ok(())
     }

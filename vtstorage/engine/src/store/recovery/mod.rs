@@ -5,6 +5,9 @@
 //! references, load the blocks (`blocks`, `summaries`), and replay the WAL (`replay`). If WAL files are corrupt, the
 //! readable records are flushed to blocks and the WAL is recreated.
 //!
+//! Recovery deletes nothing because of an I/O error. One in a partition hides the affected data until `reinstate` can
+//! read it. Any other fails the start, which is then retried.
+//!
 //! | Crash at ([`Failpoint`](super::Failpoint)) | State on disk | Recovery |
 //! |---|---|---|
 //! | `wal.before` | No trace of the batch | The client retries |
@@ -191,7 +194,7 @@ fn delete_orphan_chunks(rocks: &RocksStore) -> Result<(), StorageError> {
         match has_header(rocks, day, block) {
             Ok(true) => obsolete_markers.delete_cf(&rocks.family(families::META)?, keys::orphan(day, block)),
             Ok(false) => orphans.push((day, block)),
-            Err(error) if error.is_corruption() => {}
+            Err(error) if error.is_damage() => {}
             Err(error) => return Err(error),
         }
     }

@@ -11,6 +11,7 @@ mod tree;
 pub(crate) use tree::{RollupForest, RollupNode, RollupTree, RollupTreeKey};
 
 use super::disk::directory::file_error;
+use super::memory::adjacency::BlockAdjacency;
 use super::memory::view::PartitionMap;
 use super::setup::rollup_config::RollupConfig;
 use common_base::memory::{MemoryBudget, MemoryConsumer};
@@ -186,7 +187,12 @@ impl RollupStore {
         };
         let mut index = RollupIndex::default();
         let mut writer = WriterState::default();
-        for entry in fs::read_dir(&directory).into_iter().flatten().flatten() {
+        // An erasure would not find a file that is not in the index, so the listing must be complete.
+        let entries = match fs::read_dir(&directory).and_then(Iterator::collect) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            entries => entries.map_err(|error| file_error(&directory, &error))?,
+        };
+        for entry in entries {
             let path = entry.path();
             if entry.file_name() == CHECKED_FILE && !is_rolled_back {
                 index.checked_before = checked_before;
@@ -325,6 +331,15 @@ impl RollupStore {
         self.purge(|(_, location)| match location {
             BlockLocation::Local(_) => true,
             BlockLocation::Cold { run, .. } => run_keys.contains(&run),
+        })
+    }
+
+    /// Durably deletes the rollups of calls that may lack those to and from a block of `day`, including one that is
+    /// being built.
+    pub(crate) fn remove_calls_around(&self, day: Date) -> Result<(), StorageError> {
+        self.cancel_builds();
+        self.remove_locked(&self.writer.lock(), |rollup| {
+            rollup.scope.kind == RollupKind::Calls && BlockAdjacency::are_adjacent(rollup.partition().1, day)
         })
     }
 

@@ -2,7 +2,7 @@
 
 use super::migration::SEPARATE_RECORDS;
 use super::record::LifecycleRecord;
-use crate::store::disk::directory::{DataDirectory, file_error, lock_directory};
+use crate::store::disk::directory::{DataDirectory, exists, file_error, lock_directory};
 use crate::store::disk::partition::Partition;
 use crate::store::disk::read_only::ReadOnlyRocks;
 use crate::store::disk::{families, keys};
@@ -41,7 +41,7 @@ fn is_unused(data: &Path) -> Result<bool, StorageError> {
     }
     let names = DB::list_cf(&Options::default(), data)?;
     let has_partitions = names.iter().any(|name| Partition::day_of_family(name).is_some());
-    if has_partitions || data.join(DataDirectory::CORRUPTION_FILE).exists() {
+    if has_partitions || exists(&data.join(DataDirectory::CORRUPTION_FILE))? {
         return Ok(false);
     }
     let rocks = ReadOnlyRocks::open(data)?;

@@ -81,9 +81,9 @@ pub async fn corrupt_chunks(dir: &Path) {
     (1..4).for_each(|part| flip_bit(&path, part * size / 8, part));
 }
 
-/// Marks the trace index of a partition as unreadable, without changing any file.
+/// Marks the trace index of a partition as corrupt for good, without changing any file.
 pub fn mark_index_corrupt(engine: &Engine, day: Date) {
-    let error = StorageError::RocksDbCorruption("a test says so".into());
+    let error = StorageError::corrupt("index", "a test says so");
     engine.inner.blocks.record_index_corruption(day, &error);
 }
 

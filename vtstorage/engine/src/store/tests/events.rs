@@ -2,6 +2,7 @@
 //! visible as spans.
 
 use super::Engine;
+use crate::store::disk::families;
 use crate::store::testing::*;
 use crate::store::write::WriteExemptions;
 use common_cluster::{Placement, ReplicaWrite, RequestPart, SlotSet};
@@ -230,4 +231,28 @@ async fn operator_can_limit_how_long_events_wait() {
     assert_eq!(inner.context.counters.dropped_events.get(), 2);
     drop(inner);
     assert_eq!(open(dir.path(), &[]).inner.writer.events().pending_bytes(), 0);
+}
+
+#[tokio::test]
+async fn corrupt_record_does_not_cost_the_other_pending_events() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    for number in 0..3 {
+        write_spans(&engine, &detached_events(number, &["hello"])).await;
+    }
+    let (key, _) = entries(&engine, families::EVENTS).remove(1);
+    let rocks = &engine.inner.rocks;
+    rocks
+        .db()
+        .put_cf(&rocks.family(families::EVENTS).unwrap(), key, b"junk")
+        .unwrap();
+    drop(engine);
+    let engine = open(dir.path(), &[]);
+    write_spans(&engine, &[0, 1, 2].map(chat_span)).await;
+    let expected = [
+        span_with_events(0, &["hello"]),
+        chat_span(1),
+        span_with_events(2, &["hello"]),
+    ];
+    assert_eq!(visible_spans(&engine.view()), expected);
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use vtstorage_disk::error::StorageError;
 
 impl SpanWriter {
-    /// Restores the ids of recently accepted requests. If they are unreadable, the store continues without them.
+    /// Restores the ids of recently accepted requests. If they are corrupt, the store continues without them.
     pub(crate) fn restore_request_ids(&self) -> Result<(), StorageError> {
         let scanned = self.context.rocks.scan(families::SEEN, &[], |key, slots| {
             if let (Some((bucket, id, epoch)), Some(slots)) =

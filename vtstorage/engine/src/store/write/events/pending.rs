@@ -10,7 +10,8 @@ use common_model::otlp::decode;
 use common_model::otlp::encode::protobuf;
 use common_model::span::Span;
 use common_model::time::UnixNanos;
-use rocksdb::WriteBatch;
+use rocksdb::{IteratorMode, WriteBatch};
+use std::collections::BTreeMap;
 use std::time::Instant;
 use vtstorage_disk::error::StorageError;
 use xxhash_rust::xxh3::xxh3_64;
@@ -113,27 +114,55 @@ impl EventJoiner {
         Ok(())
     }
 
-    /// Restores the pending events at startup. If they are unreadable, the store continues without them.
+    /// Restores the pending events at startup. If some are corrupt, the store continues without those.
     pub(crate) fn restore_pending_events(&self, tombstones: &TombstoneSet) -> Result<(), StorageError> {
-        let mut found = Vec::new();
-        let scanned = self.context.rocks.scan(families::EVENTS, &[], |key, value| {
-            let (tenant, detached) = decode_event_record(value)?;
-            found.push(index_entry(keys::parse_u64(key)?, (tenant, Epoch(0)), &detached, value));
-            Ok(())
-        });
-        if let Err(error) = &scanned
-            && error.is_corruption()
-        {
-            tracing::error!(error = %error, "pending gen_ai.* events cannot be read and are lost");
-            // The unreadable record had at least one event.
-            let readable: u64 = found.iter().map(|entry| entry.events).sum();
-            self.context.counters.dropped_events.add(readable + 1);
-            return self.context.rocks.recreate_family(families::EVENTS);
-        }
-        scanned?;
+        let found = match self.list_event_records() {
+            Err(error) if error.is_corruption() => {
+                tracing::error!(error = %error, "some pending gen_ai.* events are corrupt and are lost");
+                // The corrupt record had at least one event.
+                self.context.counters.dropped_events.increment();
+                self.drop_corrupt_event_records()?;
+                self.list_event_records()?
+            }
+            found => found?,
+        };
         found.iter().for_each(|entry| self.pending.add(*entry));
         self.join_events(found, tombstones);
         Ok(())
+    }
+
+    fn list_event_records(&self) -> Result<Vec<PendingEventEntry>, StorageError> {
+        let mut found = Vec::new();
+        self.context.rocks.scan(families::EVENTS, &[], |key, value| {
+            let (tenant, detached) = decode_event_record(value)?;
+            found.push(index_entry(keys::parse_u64(key)?, (tenant, Epoch(0)), &detached, value));
+            Ok(())
+        })?;
+        Ok(found)
+    }
+
+    /// Recreates the column family with its readable records, because RocksDB stops when it compacts a corrupt file.
+    fn drop_corrupt_event_records(&self) -> Result<(), StorageError> {
+        let rocks = &self.context.rocks;
+        let mut readable = BTreeMap::new();
+        // A scan stops at the corruption, so it is approached from both ends.
+        for start in [IteratorMode::Start, IteratorMode::End] {
+            for entry in rocks.db().iterator_cf(&rocks.family(families::EVENTS)?, start) {
+                match entry.map_err(StorageError::from) {
+                    Ok((key, value)) => readable.insert(key, value),
+                    Err(error) if error.is_corruption() => break,
+                    Err(error) => return Err(error),
+                };
+            }
+        }
+        readable.retain(|key, value| keys::parse_u64(key).is_ok() && decode_event_record(value).is_ok());
+        rocks.recreate_family(families::EVENTS)?;
+        let family = rocks.family(families::EVENTS)?;
+        let mut batch = WriteBatch::default();
+        for (key, value) in readable {
+            batch.put_cf(&family, key, value);
+        }
+        rocks.write_synced(batch)
     }
 }
 
