@@ -1,5 +1,6 @@
 """I/O errors hide data only for as long as they last."""
 
+import re
 import shutil
 
 import pytest
@@ -41,7 +42,8 @@ def test_a_start_loses_nothing_whichever_file_is_unreadable(server, tmp_path):
         shutil.copytree(intact, server.data, ignore=shutil.ignore_patterns("reserve"))
         with server.read_errors(name, FIRST_SECTOR):
             server.start()
-            wait_until(lambda: "trying again" in server.log.read_text() or server.is_ready(), name)
+            # A request would wait until the store is open.
+            wait_until(lambda: re.search("trying again|ready to serve", server.log.read_text()), name)
         wait_until(lambda: server.is_ready() and server.count() == total and not server.damage(), name)
         server.kill()
         shutil.rmtree(server.data)

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
-/// After this time the process exits, so that the failure is noticed. Its supervisor then starts it again.
+/// After this time the start fails, so that the error is noticed. A supervisor then starts the process again.
 const RETRY_PERIOD: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -5,7 +5,7 @@
 //! references, load the blocks (`blocks`, `summaries`), and replay the WAL (`replay`). If WAL files are corrupt, the
 //! readable records are flushed to blocks and the WAL is recreated.
 //!
-//! Recovery deletes nothing because of an I/O error. One in a partition hides the affected data until `reinstate` can
+//! Recovery deletes no spans because of an I/O error. One in a partition hides the affected data until `reinstate` can
 //! read it. Any other fails the start, which is then retried.
 //!
 //! | Crash at ([`Failpoint`](super::Failpoint)) | State on disk | Recovery |

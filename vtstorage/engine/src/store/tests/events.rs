@@ -244,7 +244,7 @@ async fn corrupt_record_does_not_cost_the_other_pending_events() {
     let rocks = &engine.inner.rocks;
     rocks
         .db()
-        .put_cf(&rocks.family(families::EVENTS).unwrap(), key, b"junk")
+        .put_cf(&rocks.family(families::EVENTS).unwrap(), key, [1])
         .unwrap();
     drop(engine);
     let engine = open(dir.path(), &[]);

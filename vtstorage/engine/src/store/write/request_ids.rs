@@ -6,23 +6,27 @@ use crate::store::wal::slots::RequestSlots;
 use rocksdb::WriteBatch;
 use std::sync::atomic::Ordering;
 use vtstorage_disk::error::StorageError;
+use vtstorage_disk::retry::retry_after_io_errors;
 
 impl SpanWriter {
-    /// Restores the ids of recently accepted requests. If they are corrupt, the store continues without them.
+    /// Restores the ids of recently accepted requests. If they stay unreadable, the store continues without them,
+    /// because that loses no span: retries are then deduplicated span by span.
     pub(crate) fn restore_request_ids(&self) -> Result<(), StorageError> {
-        let scanned = self.context.rocks.scan(families::SEEN, &[], |key, slots| {
+        let restore = |key: &[u8], slots: &[u8]| {
             if let (Some((bucket, id, epoch)), Some(slots)) =
                 (keys::parse_request(key), RequestSlots::from_bytes(slots))
             {
                 self.requests.restore(bucket, id, epoch, &slots);
             }
             Ok(())
-        });
-        match scanned {
-            Err(error) if error.is_corruption() => {
+        };
+        match retry_after_io_errors(StorageError::is_io, || {
+            self.context.rocks.scan(families::SEEN, &[], restore)
+        }) {
+            Err(error) if error.is_damage() => {
                 tracing::error!(
                     error = %error,
-                    "cannot read the request ids of the last hour: if clients retry those requests, they are stored twice"
+                    "cannot read the request ids of the last hour: retries of those requests are deduplicated span by span"
                 );
                 self.context.rocks.recreate_family(families::SEEN)
             }
