@@ -15,7 +15,7 @@ use common_base::telemetry::MetricsRegistry;
 use common_base::tls::ServerTls;
 use common_model::ids::TenantId;
 use common_server::access::{AdminRequestGuard, ClusterSecrets, RoutePermissions};
-use common_server::http::{ServerLifecycle, bind};
+use common_server::http::{ServerLifecycle, ServerPhase, bind};
 use common_server::process::{ServerProcess, SetupError, WorkerThreads};
 use common_server::tenancy::TenantLimiter;
 use std::path::Path;
@@ -167,12 +167,14 @@ async fn run(
     let tls = config.http.tls.server(None).map_err(SetupError::from)?;
     let jaeger = queries.serve_jaeger(&mut frontend.service, tls.clone()).await;
     jaeger.map_err(SetupError::Io)?;
-    frontend.serve(admin_routes, queries, &receiver).await?;
     let others = &config.other_protocols;
     others
         .serve(&mut frontend.service, tls.as_ref(), &receiver, None)
         .await?;
     let optional = optional_listener::bind_if_available(&config.otlp_optional_listen_addr, &flags).await;
+    // All ports are bound now, so every receiver accepts connections.
+    frontend.service.lifecycle().enter(ServerPhase::Serving);
+    frontend.serve(admin_routes, queries, &receiver).await?;
     frontend.serve_otlp(Vec::from_iter(optional), &receiver).await?;
     let readiness_task = tokio::spawn(track_disk_readiness(
         engine.clone(),
@@ -216,7 +218,7 @@ impl SingleNodeFrontend {
             &config.http,
             tls,
             ClusterSecrets::default(),
-            ServerLifecycle::new(),
+            ServerLifecycle::starting(),
             flags,
             metrics,
         )?;

@@ -2,7 +2,7 @@
 //! mistakes.
 
 use std::process::Command;
-use tests::process::{Server, ServerOptions, binary_path};
+use tests::process::{Server, ServerBinary, ServerOptions, binary_path};
 
 fn flag_value<'a>(flags: &'a str, name: &str) -> &'a str {
     let start = format!("-{name}=");
@@ -40,6 +40,22 @@ fn each_layer_overrides_the_one_below() {
     assert_eq!(flag_value(&flags, "search.maxTraces"), "\"7\" # command line");
     assert_eq!(flag_value(&flags, "loggerFormat"), "\"default\" # default");
     server.wait_for_log("VT_RETENTIONPERIOD");
+}
+
+#[test]
+fn no_health_check_is_served_before_all_receivers_have_started() {
+    let dir = tempfile::tempdir().unwrap();
+    let strategies = dir.path().join("sampling.json");
+    std::fs::write(&strategies, "not JSON").unwrap();
+    let insert = ServerOptions::for_binary(ServerBinary::Insert).flag("--storageNode=127.0.0.1:0");
+    for options in [ServerOptions::default(), insert] {
+        let finished = options
+            .flag(format!("--sampling.strategiesFile={}", strategies.display()))
+            .run();
+        assert!(finished.stderr.contains("sampling.json"), "{}", finished.stderr);
+        assert_eq!(finished.status.code(), Some(1), "{}", finished.stderr);
+        assert!(!finished.stderr.contains("listening"), "{}", finished.stderr);
+    }
 }
 
 #[test]

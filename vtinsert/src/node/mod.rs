@@ -76,15 +76,16 @@ async fn run(
     let routes = receiver.routes(node.service.lifecycle()).await;
     node.service.add_openapi(crate::openapi());
     let permissions = RoutePermissions::new(REQUIRED_PERMISSIONS);
-    node.service.serve(http, routes.clone(), permissions.clone())?;
-    node.service
-        .serve_additional("otlp-grpc", grpc, grpc_tls, routes, permissions)?;
     let tls = config.http.tls.server(None)?;
     let other_protocols = &config.other_protocols;
     let view = node.view();
     other_protocols
         .serve(&mut node.service, tls.as_ref(), &receiver, Some(view))
         .await?;
+    // The main port comes last, so that no health check passes if another receiver cannot start.
+    node.service.serve(http, routes.clone(), permissions.clone())?;
+    node.service
+        .serve_additional("otlp-grpc", grpc, grpc_tls, routes, permissions)?;
     node.run().await;
     Ok(())
 }
