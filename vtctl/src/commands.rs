@@ -545,6 +545,7 @@ impl CliArguments {
         let command = super::flags::bind_environment(command, variables, &line);
         let command = command.mut_subcommands(add_shared_flags_note);
         let command = SHORT_HELP.attach_if_requested(command, &line);
+        super::flags::check_values(&command, &line)?;
         let matches = command
             .try_get_matches_from(&line)
             .map_err(|error| suggest_subcommands(error, &Self::command(), &line))?;

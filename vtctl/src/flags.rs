@@ -1,8 +1,13 @@
 //! Flag syntax, the same as in the other binaries: one or two dashes, anywhere on the command line, or as
 //! case-insensitive environment variables `VTCTL_<flag>` or `VT_<flag>`.
 
-use clap::{Arg, Command};
+use clap::builder::ValueParser;
+use clap::error::ErrorKind;
+use clap::{Arg, ArgMatches, Command};
+use common_base::config::{check_value, redact_secrets};
+use std::any::TypeId;
 use std::ffi::{OsStr, OsString};
+use std::path::PathBuf;
 
 /// In order of precedence. The servers also read `VT_`, and give flags such as `--tlsCertFile` another meaning, so a
 /// container with a server needs the first.
@@ -47,6 +52,59 @@ fn find_variable<'v>(variables: &'v [(OsString, OsString)], flag: &str) -> Optio
 fn has_flag(line: &[OsString], flag: &str) -> bool {
     let mut flags = line.iter().filter_map(|argument| argument.to_str()?.strip_prefix("--"));
     flags.any(|given| given.split('=').next() == Some(flag))
+}
+
+/// Applies the servers' check of values to the shared flags, and to the paths and URLs of the command. Its other arguments
+/// are data, such as a query or a value to erase, and may contain anything.
+///
+/// # Errors
+/// Fails on the first value with a mistake. All other errors are left to the real parse.
+pub(crate) fn check_values(command: &Command, line: &[OsString]) -> Result<(), clap::Error> {
+    let Ok(matches) = without_parsers(command.clone()).try_get_matches_from(line) else {
+        return Ok(());
+    };
+    check_arguments(command.get_arguments(), &matches)?;
+    let mut command = command;
+    let mut matches = &matches;
+    while let Some((name, inner_matches)) = matches.subcommand()
+        && let Some(inner) = command.find_subcommand(name)
+    {
+        check_arguments(inner.get_arguments().filter(|arg| is_location(arg)), inner_matches)?;
+        command = inner;
+        matches = inner_matches;
+    }
+    Ok(())
+}
+
+/// Makes all arguments accept any value, and keeps lists in one piece.
+fn without_parsers(command: Command) -> Command {
+    let accept_anything = |arg: Arg| {
+        if arg.get_action().takes_values() {
+            arg.value_parser(ValueParser::os_string()).value_delimiter(None)
+        } else {
+            arg
+        }
+    };
+    command.mut_args(accept_anything).mut_subcommands(without_parsers)
+}
+
+fn is_location(arg: &Arg) -> bool {
+    let is_url = arg.get_value_names().is_some_and(|names| names == ["URL"]);
+    is_url || arg.get_value_parser().type_id() == TypeId::of::<PathBuf>()
+}
+
+fn check_arguments<'c>(args: impl Iterator<Item = &'c Arg>, matches: &ArgMatches) -> Result<(), clap::Error> {
+    for arg in args {
+        let values = matches.get_raw(arg.get_id().as_str()).into_iter().flatten();
+        for value in values.filter_map(OsStr::to_str) {
+            check_value(arg, value).map_err(|mistake| {
+                let flag = arg.get_long().map(|name| format!(" for --{name}")).unwrap_or_default();
+                let message = format!("invalid value {:?}{flag}: {mistake}\n", redact_secrets(value));
+                clap::Error::raw(ErrorKind::ValueValidation, message)
+            })?;
+        }
+    }
+    Ok(())
 }
 
 /// Rewrites the arguments so that each flag of `command` starts with two dashes.
@@ -162,6 +220,7 @@ fn is_single_dash_flag(command: &Command, argument: &OsStr) -> bool {
 mod tests {
     use super::*;
     use crate::commands::CliArguments;
+    use crate::commands::tests::parse_line;
     use clap::CommandFactory as _;
 
     fn command() -> Command {
@@ -177,6 +236,30 @@ mod tests {
             normalized,
             ["--tlsCAFile=a-b", "--tlsCAFile", "--yes", "-x", "-", "--help"]
         );
+    }
+
+    #[test]
+    fn settings_are_checked_for_mistakes_and_data_is_not() {
+        for (line, expected) in [
+            ("status --addr=\"a:1,b:1\"", "write a:1,b:1"),
+            ("status --bearerTokenFile=$HOME/token", "unexpanded variable"),
+            ("export 2026-12-20 --out=~/spans", "~ is not expanded"),
+            ("import 'spans.json'", "write spans.json"),
+            ("import --start=1h --jaeger='http://j:1'", "write http://j:1"),
+            ("prepare-stop --wait=5M", "write 5m for minutes"),
+        ] {
+            let error = parse_line(line).unwrap_err();
+            assert!(error.to_string().contains(expected), "{line}: {error}");
+            assert_eq!(error.exit_code(), 2, "{line}");
+        }
+        for line in [
+            "erase traces --logsql \"$(x)\" --reason 'why'",
+            "verdict ~orders",
+            "import -",
+            "backup create --keep-within 6M",
+        ] {
+            parse_line(line).unwrap();
+        }
     }
 
     /// Returns the variables that are bound to flags. `variables` are given as `NAME=VALUE`.

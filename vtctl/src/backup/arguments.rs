@@ -75,7 +75,7 @@ pub(crate) struct ExpiryArguments {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     keep_last: Option<u32>,
     /// Keep the backups that are at most this much older than the newest complete one, such as 30d
-    #[arg(long, value_name = "PERIOD")]
+    #[arg(long, value_name = "PERIOD", value_parser = Period::parse_retention)]
     keep_within: Option<Period>,
 }
 

@@ -2,7 +2,7 @@
 //! Possible mistakes are reported by `lints`.
 
 use super::search::{self, RuleSearch, RuleSearchError};
-use common_base::config::Period;
+use common_base::config::{Period, PeriodError};
 use common_cluster::{RetentionRule, RetentionRules, RuleTenants};
 use common_model::ids::TenantId;
 use common_model::span::weight::{MAX_WEIGHT, WEIGHT_KEY};
@@ -43,8 +43,21 @@ struct RetentionRuleToml {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RestPolicyToml {
-    full: Spanned<Period>,
+    full: Spanned<RetentionPeriod>,
     one_in: Spanned<toml::Value>,
+}
+
+/// A period that may be given in months.
+#[derive(Deserialize)]
+#[serde(try_from = "String")]
+struct RetentionPeriod(Period);
+
+impl TryFrom<String> for RetentionPeriod {
+    type Error = PeriodError;
+
+    fn try_from(text: String) -> Result<Self, PeriodError> {
+        Period::parse_retention(&text).map(Self)
+    }
 }
 
 /// The reason why a rules file is invalid.
@@ -129,7 +142,7 @@ pub(super) fn parse(text: &str, prices: &ModelPrices, keys: &UsageKeys) -> Resul
         error: Box::new(error),
     };
     let rules = RetentionRules {
-        full_days: parse_full_days(*rest.full.get_ref()).map_err(|error| in_rest(rest.full.span().start, error))?,
+        full_days: parse_full_days(rest.full.get_ref().0).map_err(|error| in_rest(rest.full.span().start, error))?,
         one_in: parse_one_in(rest.one_in.get_ref(), &keep).map_err(|error| in_rest(rest.one_in.span().start, error))?,
         keep,
         text: text.to_owned(),
@@ -278,7 +291,7 @@ mod tests {
             ),
             (format!("{REST}kep = []"), "unknown field `kep`"),
             (rest("full = '2d'"), "missing field `one_in`"),
-            (rest("full = '2', one_in = 5"), "such as 7d"),
+            (rest("full = '2', one_in = 5"), "expected a duration"),
             (rest("full = '1d', one_in = 5"), "line 2: full is 1d"),
             (rest("full = '60h', one_in = 5"), "whole number of days"),
             (

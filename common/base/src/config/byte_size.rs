@@ -24,7 +24,9 @@ pub struct ByteSize(u64);
 
 /// The string is not a valid size in bytes.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("expected a size in bytes such as 64MiB, 10MB or 4096, got {0:?}")]
+#[error(
+    "expected a size: a whole number of bytes, or a number with one of the units KB, MB, GB, TB, KiB, MiB, GiB or TiB, got {0:?}"
+)]
 pub struct ByteSizeError(String);
 
 impl ByteSize {
@@ -77,9 +79,12 @@ fn parse(text: &str) -> Option<u64> {
     };
     match number.split_once('.') {
         None => number.parse::<u64>().ok()?.checked_mul(factor),
+        // The unit was forgotten, or a share was meant.
+        Some(_) if factor == 1 => None,
         Some(_) => {
             let bytes = number.parse::<f64>().ok()? * factor as f64;
-            (bytes < u64::MAX as f64).then_some(bytes.round() as u64)
+            // Zero often disables a limit, so no other value is rounded to it.
+            (bytes == 0.0 || (1.0..u64::MAX as f64).contains(&bytes)).then_some(bytes.round() as u64)
         }
     }
 }
@@ -135,7 +140,20 @@ mod tests {
 
     #[test]
     fn invalid_sizes_are_rejected() {
-        for text in ["", "MiB", "-1", "1XB", "1.2.3MB", "99999999TiB", "1e30", ".", "12 34"] {
+        for text in [
+            "",
+            "MiB",
+            "-1",
+            "1XB",
+            "1.2.3MB",
+            "99999999TiB",
+            "1e30",
+            ".",
+            "12 34",
+            "0.4",
+            "1.5",
+            "0.0001KB",
+        ] {
             assert!(text.parse::<ByteSize>().is_err(), "{text:?}");
         }
     }

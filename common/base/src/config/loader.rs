@@ -2,7 +2,9 @@
 
 use super::command_line::{self, CliAction};
 use super::definitions::{FlagArity, FlagDefinition, FlagDefinitions, normalize};
+use super::effective::is_secret;
 use super::environment::{self, DEFAULT_PREFIX, EnvFlags};
+use super::mistakes::{check_value, respell_number};
 use super::redact::{REDACTED, redact_secrets};
 use super::{ConfigError, EffectiveFlag, EffectiveFlags, FlagSource, file};
 use clap::error::{ContextKind, ContextValue};
@@ -45,7 +47,7 @@ struct RawFlagValue {
 type RawFlagValues = BTreeMap<String, RawFlagValue>;
 
 /// Loads the flags that `C` declares from, in increasing precedence, the defaults, the TOML file named by `--config`,
-/// `env` and `args`. The first item of `args` is the binary's name. Reads nothing from the system except that file.
+/// `env` and `args`. The first item of `args` is the binary's name. Reads no other file.
 ///
 /// # Errors
 /// Fails on an unknown flag, key or variable, an invalid value, or an unreadable file.
@@ -64,11 +66,6 @@ pub fn load<C: Args>(
     };
     let mut settings = RawFlagValues::new();
     let environment = read_environment(&definitions, &cli_flags, env)?;
-    let path = last_value(&cli_flags, "config")
-        .or_else(|| environment.flags.get("config").map(|setting| setting.value.as_str()));
-    if let Some(path) = path {
-        add_file(&mut settings, &definitions, Path::new(path))?;
-    }
     for (name, env_setting) in environment.flags {
         let source = FlagSource::Environment(env_setting.variable);
         settings.insert(
@@ -80,6 +77,14 @@ pub fn load<C: Args>(
         );
     }
     add_command_line(&mut settings, &definitions, cli_flags);
+    // This comes before the file is read, because the mistake may be in its path.
+    check_values(&command, &settings)?;
+    if let Some(path) = settings.get("config").and_then(|setting| setting.values.last()) {
+        let mut from_file = read_file(&definitions, Path::new(path))?;
+        from_file.retain(|name, _| !settings.contains_key(name));
+        check_values(&command, &from_file)?;
+        settings.extend(from_file);
+    }
     let matches = parse_values(command, &settings)?;
     let config = C::from_arg_matches(&matches).map_err(|error| ConfigError::Rejected(first_line(&error)))?;
     let flags = effective_flags(&definitions, &matches, &settings);
@@ -134,12 +139,13 @@ fn read_environment(
     }
 }
 
-fn add_file(settings: &mut RawFlagValues, definitions: &FlagDefinitions, path: &Path) -> Result<(), ConfigError> {
+fn read_file(definitions: &FlagDefinitions, path: &Path) -> Result<RawFlagValues, ConfigError> {
     let file_error = |reason: String| ConfigError::File {
         path: path.to_owned(),
         reason,
     };
     let text = common_model::text::read(path).map_err(|error| file_error(error.to_string()))?;
+    let mut settings = RawFlagValues::new();
     for (name, values) in file::read(definitions, path, &text)? {
         if name == "config" || name.starts_with("envflag.") {
             return Err(file_error(format!("{name:?} cannot be set in the file")));
@@ -152,7 +158,7 @@ fn add_file(settings: &mut RawFlagValues, definitions: &FlagDefinitions, path: &
             },
         );
     }
-    Ok(())
+    Ok(settings)
 }
 
 /// Command-line flags replace the values from lower layers. A repeated list flag accumulates its values; for other
@@ -188,6 +194,27 @@ fn last_value<'a>(cli_flags: &'a [(String, String)], name: &str) -> Option<&'a s
         .map(|(_, value)| value.as_str())
 }
 
+fn check_values(command: &Command, settings: &RawFlagValues) -> Result<(), ConfigError> {
+    for arg in command.get_arguments() {
+        let Some((name, setting)) = arg.get_long().and_then(|name| settings.get_key_value(name)) else {
+            continue;
+        };
+        for value in &setting.values {
+            check_value(arg, value).map_err(|mistake| ConfigError::BadValue {
+                name: name.clone(),
+                value: if is_secret(name) {
+                    REDACTED.to_owned()
+                } else {
+                    redact_secrets(value)
+                },
+                origin: setting.source.clone(),
+                reason: mistake.to_string(),
+            })?;
+        }
+    }
+    Ok(())
+}
+
 fn parse_values(command: Command, settings: &RawFlagValues) -> Result<ArgMatches, ConfigError> {
     let flags = settings
         .iter()
@@ -218,13 +245,16 @@ fn convert_error(error: &clap::Error, settings: &RawFlagValues) -> ConfigError {
     let origin = settings
         .get(&name)
         .map_or(FlagSource::Default, |setting| setting.source.clone());
-    let (value, reason) = if super::effective::is_secret(&name) {
+    let (value, reason) = if is_secret(&name) {
         (
             REDACTED.to_owned(),
             "it does not have the format that the flag expects".to_owned(),
         )
     } else {
-        (redact_secrets(value), redact_secrets(&error_reason(error, value)))
+        (
+            redact_secrets(value),
+            redact_secrets(&(error_reason(error) + &spelling_advice(&name, value))),
+        )
     };
     ConfigError::BadValue {
         value,
@@ -234,11 +264,13 @@ fn convert_error(error: &clap::Error, settings: &RawFlagValues) -> ConfigError {
     }
 }
 
-fn error_reason(error: &clap::Error, value: &str) -> String {
+fn error_reason(error: &clap::Error) -> String {
     if let Some(source) = std::error::Error::source(error) {
         return match source.to_string() {
-            text if text.starts_with("invalid digit") => expected_integer_message(value),
-            text if text.starts_with("invalid float") => "expected a number, such as 0.5".to_owned(),
+            text if text.starts_with("invalid digit") => "expected a whole number, written with digits only".to_owned(),
+            text if text.starts_with("invalid float") => {
+                "expected a number without a unit, with a point before any decimals".to_owned()
+            }
             text => text,
         };
     }
@@ -248,16 +280,12 @@ fn error_reason(error: &clap::Error, value: &str) -> String {
     }
 }
 
-/// Describes the expected format for a value such as `90%` that should be an integer.
-fn expected_integer_message(value: &str) -> String {
-    let value = value.trim();
-    let digits = value.find(|c: char| !c.is_ascii_digit()).unwrap_or(value.len());
-    match value.get(..digits) {
-        Some(number) if !number.is_empty() => {
-            format!("expected an integer without a suffix, such as {number}")
-        }
-        _ => "expected an integer, such as 10".to_owned(),
+/// Returns advice for a value that its flag's parser has rejected, or an empty string.
+fn spelling_advice(name: &str, value: &str) -> String {
+    if value != value.trim() {
+        return "; remove the whitespace around the value".to_owned();
     }
+    respell_number(name, value).map_or_else(String::new, |number| format!("; write {number}"))
 }
 
 fn first_line(error: &clap::Error) -> String {

@@ -27,19 +27,23 @@ const UNITS: [(&str, u64); 8] = [
 ];
 
 /// A duration in whole milliseconds. Parsed from numbers (decimals allowed), each followed by one of `ms`, `s`, `m`
-/// (minute), `h`, `d`, `w`, `M` (31 days) or `y` (365 days), without spaces. A number without a unit is rejected,
-/// except for `0`. A flag that gives bare numbers a meaning uses its own parser ([`Period::parse_months`],
-/// [`Period::parse_seconds`]).
+/// (minute), `h`, `d`, `w` or `y` (365 days), without spaces. A number without a unit is rejected, except for `0`. So is
+/// `M` (31 days), which is easily typed for minutes. A setting that gives either a meaning uses its own parser
+/// ([`Period::parse_retention`], [`Period::parse_months`], [`Period::parse_seconds`]).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, serde::Serialize, serde::Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Period {
     millis: u64,
 }
 
-/// The string is not a valid duration.
+/// The reason why a string is not a valid duration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("expected a duration such as 7d, 12h, 1h30m or 250ms, got {0:?}")]
-pub struct PeriodError(String);
+pub enum PeriodError {
+    #[error("expected a duration: a number with one of the units ms, s, m (minutes), h, d, w or y, got {0:?}")]
+    Malformed(String),
+    #[error("M means months, which are only for retention: write {minutes} for minutes, or {months} for months")]
+    Months { minutes: String, months: Period },
+}
 
 impl Period {
     pub const fn from_millis(millis: u64) -> Self {
@@ -72,14 +76,19 @@ impl Period {
         }
     }
 
-    /// Parses a period in which a number without a unit means months, like `-retentionPeriod` in VictoriaMetrics.
+    /// Parses a retention, which may have the unit `M` for months.
+    pub fn parse_retention(text: &str) -> Result<Self, PeriodError> {
+        parse(text, None)
+    }
+
+    /// Parses a retention in which a number without a unit means months, like `-retentionPeriod` in VictoriaMetrics.
     pub fn parse_months(text: &str) -> Result<Self, PeriodError> {
         parse(text, Some(MONTH))
     }
 
     /// Parses a period in which a number without a unit means seconds.
     pub fn parse_seconds(text: &str) -> Result<Self, PeriodError> {
-        parse(text, Some(SECOND))
+        parse_without_months(text, Some(SECOND))
     }
 }
 
@@ -93,8 +102,19 @@ impl FromStr for Period {
     type Err = PeriodError;
 
     fn from_str(text: &str) -> Result<Self, PeriodError> {
-        parse(text, None)
+        parse_without_months(text, None)
     }
+}
+
+fn parse_without_months(text: &str, bare_unit: Option<u64>) -> Result<Period, PeriodError> {
+    let period = parse(text, bare_unit)?;
+    if text.contains('M') {
+        return Err(PeriodError::Months {
+            minutes: text.trim().replace('M', "m"),
+            months: period,
+        });
+    }
+    Ok(period)
 }
 
 fn parse(text: &str, bare_unit: Option<u64>) -> Result<Period, PeriodError> {
@@ -107,7 +127,7 @@ fn parse(text: &str, bare_unit: Option<u64>) -> Result<Period, PeriodError> {
     };
     millis
         .map(Period::from_millis)
-        .ok_or_else(|| PeriodError(text.chars().take(80).collect()))
+        .ok_or_else(|| PeriodError::Malformed(text.chars().take(80).collect()))
 }
 
 /// Parses one or more numbers, each with its unit.
@@ -138,8 +158,10 @@ fn parse_number(text: &str) -> Option<f64> {
 
 fn to_millis(number: f64, unit: u64) -> Option<u64> {
     let millis = (number * unit as f64).round();
+    // Zero often disables a limit, so no other value is rounded to it.
+    let is_too_small = millis == 0.0 && number > 0.0;
     // All times in the product fit in i64 nanoseconds, so apply the same bound here.
-    (millis < (i64::MAX / 1_000_000) as f64).then_some(millis as u64)
+    (!is_too_small && millis < (i64::MAX / 1_000_000) as f64).then_some(millis as u64)
 }
 
 impl fmt::Display for Period {
@@ -187,7 +209,6 @@ mod tests {
             ("12h", 12 * 3_600),
             ("1w", 7 * 86_400),
             ("1y", 365 * 86_400),
-            ("1M", 31 * 86_400),
             ("30m", 1_800),
             ("15s", 15),
             ("1h30m", 5_400),
@@ -211,6 +232,20 @@ mod tests {
     }
 
     #[test]
+    fn months_are_only_for_retention() {
+        assert_eq!(Period::parse_retention("2M"), Ok(Period::from_days(62)));
+        assert_eq!(Period::parse_months("2M"), Ok(Period::from_days(62)));
+        assert!(Period::parse_retention("2").is_err());
+        for parsed in ["15M".parse(), Period::parse_seconds("15M"), "15M".to_owned().try_into()] {
+            let message = parsed.unwrap_err().to_string();
+            assert!(
+                message.ends_with("write 15m for minutes, or 465d for months"),
+                "{message}"
+            );
+        }
+    }
+
+    #[test]
     fn invalid_periods_are_rejected() {
         for text in [
             "",
@@ -225,6 +260,7 @@ mod tests {
             "99999999999y",
             ".",
             "1D",
+            "0.1ms",
             "é1d",
         ] {
             assert!(text.parse::<Period>().is_err(), "{text:?}");

@@ -23,7 +23,7 @@ struct SampleConfig {
     #[arg(long = "storageNode")]
     nodes: Vec<String>,
     /// Shared by all nodes.
-    #[arg(long = "httpAuth.password")]
+    #[arg(long = "httpAuth.password", value_name = "PASSWORD")]
     password: Option<String>,
     /// Traces per search.
     #[arg(long = "search.maxTraces", default_value_t = 1000)]
@@ -192,7 +192,7 @@ fn enumerated_values_are_case_insensitive() {
 fn bad_values_name_the_flag_and_the_layer() {
     assert_eq!(
         load_error(&["-retentionPeriod=soon"], &[]),
-        "invalid value \"soon\" for --retentionPeriod, set by command line: expected a duration such as 7d, 12h, 1h30m or 250ms, got \"soon\""
+        "invalid value \"soon\" for --retentionPeriod, set by command line: expected a duration: a number with one of the units ms, s, m (minutes), h, d, w or y, got \"soon\""
     );
     assert_eq!(
         load_error(&[], &[("VT_search_maxTraces", "-1")]),
@@ -204,13 +204,36 @@ fn bad_values_name_the_flag_and_the_layer() {
     );
     assert_eq!(
         load_error(&["-search.maxTraces=90%"], &[]),
-        "invalid value \"90%\" for --search.maxTraces, set by command line: expected an integer without a suffix, such as 90"
+        "invalid value \"90%\" for --search.maxTraces, set by command line: expected a whole number, written with digits only"
     );
+    assert!(load_error(&["-search.maxTraces=1e+06"], &[]).ends_with("; write 1000000"));
+    assert!(load_error(&["-search.maxTraces=10\r"], &[]).ends_with("; remove the whitespace around the value"));
     let message = load_error(&["-insert.disable=maybe"], &[]);
     assert!(
         message.starts_with("invalid value \"maybe\" for --insert.disable, set by command line: expected one of"),
         "{message}"
     );
+}
+
+#[test]
+fn mistakes_are_found_in_all_layers_unless_they_are_overridden() {
+    let (dir, config_flag) = file("storageDataPath = \"'/no/data'\"");
+    for message in [
+        load_error(&["-storageDataPath='/no/data'"], &[]),
+        load_error(&[], &[("VT_storageDataPath", "/no/data\r")]),
+        load_error(&[&config_flag], &[]),
+    ] {
+        assert!(message.ends_with("; write /no/data"), "{message}");
+    }
+    assert_eq!(
+        run(&[&config_flag, "-storageDataPath=/x"], &[]).0.data_path,
+        PathBuf::from("/x")
+    );
+
+    let path = dir.path().join("vt.toml").display().to_string();
+    let message = load_error(&[], &[("VT_CONFIG", &format!("\"{path}\""))]);
+    assert!(message.ends_with(&format!("; write {path}")), "{message}");
+    assert!(!load_error(&["-httpAuth.password=hunter2\r"], &[]).contains("hunter2"));
 }
 
 #[test]

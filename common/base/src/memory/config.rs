@@ -118,7 +118,7 @@ mod tests {
     fn a_forgotten_unit_or_a_fraction_is_an_error() {
         for (flag, expected) in [
             ("--memory.allowedBytes=512", "at least 128MiB"),
-            ("--memory.allowedBytes=512Mi", "such as 64MiB"),
+            ("--memory.allowedBytes=512Mi", "KiB, MiB, GiB"),
             ("--memory.allowedPercent=0.6", "from 1 to 100"),
             ("--memory.allowedPercent=101", "from 1 to 100"),
             ("--memory.allowedPercent=NaN", "from 1 to 100"),

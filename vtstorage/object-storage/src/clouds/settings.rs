@@ -49,7 +49,7 @@ pub(super) enum InvalidCloudSetting {
     NotHost,
     #[error("expected only letters, digits, '-', '_' and '.'")]
     NotName,
-    #[error("expected a duration of at most a year, such as 30s")]
+    #[error("expected a duration of at most a year, with a unit such as s, m (minutes) or h")]
     NotDuration,
     #[error("expected a number from 16384 to 16777215")]
     NotFrameSize,
@@ -245,7 +245,8 @@ impl CloudSetting {
             _ if key.ends_with("timeout") || key.ends_with("interval") => {
                 // `object_store` parses these values with `humantime`, so no other parser would accept the same ones.
                 let is_valid = humantime::parse_duration(value).is_ok_and(|duration| duration <= MAX_DURATION);
-                require(is_valid, InvalidCloudSetting::NotDuration)
+                // For `humantime`, `M` is a month.
+                require(is_valid && !value.contains('M'), InvalidCloudSetting::NotDuration)
             }
             _ => Ok(()),
         }

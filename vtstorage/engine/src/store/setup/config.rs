@@ -64,7 +64,7 @@ pub struct StorageConfig {
 
     /// The longest retention that a user with the tenant_admin permission may give a tenant. Users with the admin
     /// permission may exceed it, and existing retentions stay. In a cluster, set it on all storage nodes. 0: no limit
-    #[arg(long = "retention.maxForTenantAdmins", default_value = "0")]
+    #[arg(long = "retention.maxForTenantAdmins", default_value = "0", value_parser = Period::parse_retention)]
     pub retention_max_for_tenant_admins: Period,
 
     /// Reject spans that start further in the future than this
