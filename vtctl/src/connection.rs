@@ -8,6 +8,7 @@ use super::credentials::Credentials;
 use super::login::{LoginError, LoginFile};
 use super::tenant::TenantRef;
 use clap::Args;
+use common_base::dns;
 use common_base::error_code::ErrorCode;
 use common_base::rpc_status::media_type;
 use common_base::tls::{CallerTlsConfig, ClientTls, TlsError};
@@ -29,7 +30,6 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// Maximum size of a response body. No real response is this large.
@@ -289,8 +289,12 @@ impl NodeHttpClient {
         time_limit: Duration,
     ) -> Result<HttpReply, NoResponseError> {
         let was_sent = AtomicBool::new(false);
+        let target = TargetUrl::parse(addr, path, self.is_tls);
+        if let Ok(target) = &target {
+            dns::wait_for_first_lookup(&target.host).await;
+        }
         let exchange = async {
-            let target = TargetUrl::parse(addr, path, self.is_tls)?;
+            let target = target?;
             self.send_authenticated(authorization, &target, method, body, &was_sent)
                 .await
         };
@@ -379,7 +383,7 @@ impl NodeHttpClient {
         was_sent: &AtomicBool,
     ) -> Result<(HttpReply, Option<AdminChallenge>), BoxedTransportError> {
         if !target.is_tls {
-            let stream = TcpStream::connect((target.host.as_str(), target.port)).await?;
+            let stream = dns::connect(&target.host, target.port).await?;
             was_sent.store(true, Ordering::Relaxed);
             return read_response(send_http1(stream, to_http_request(target, outgoing, &target.path)?).await?).await;
         }

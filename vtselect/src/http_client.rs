@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use common_base::config::redact_secrets;
 use common_model::time::UnixNanos;
+use common_server::blocking_client::build_agent;
 use common_server::forward_proxy::{ForwardProxy, ProxyRules, proxy_note};
 use common_server::reverse_proxy::{BODY_LIMIT_ADVICE, MAX_SPLIT_BODY_BYTES};
 use jiff::fmt::rfc2822::DateTimeParser;
@@ -77,7 +78,7 @@ impl HttpEndpoint {
         // without a host.
         let _ = url.set_username("").and_then(|()| url.set_password(None));
         Self {
-            agent: config.build().into(),
+            agent: build_agent(config.build()),
             url: url.into(),
             redacted_url,
             credentials,

@@ -1,8 +1,9 @@
 //! Infrastructure that every binary needs, and that knows nothing about requests or clusters: flags and configuration
-//! files, logs and metrics, TLS, retries, and the resource limits of the process.
+//! files, logs and metrics, name resolution, TLS, retries, and the resource limits of the process.
 
 pub mod backoff;
 pub mod config;
+pub mod dns;
 pub mod error_code;
 pub mod exit;
 pub mod fair_semaphore;

@@ -1,6 +1,7 @@
 //! Opens the connections of a client with [`ClientTls`], which reloads certificates when their files change.
 
 use axum::http::Uri;
+use common_base::dns;
 use common_base::tls::ClientTls;
 use futures::future::BoxFuture;
 use hyper_util::client::legacy::connect::{Connected, Connection};
@@ -66,11 +67,7 @@ async fn connect(tls: Option<ClientTls>, uri: Uri) -> io::Result<TokioIo<Box<dyn
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
     let stream: Box<dyn RemoteStream> = match tls {
         Some(tls) => Box::new(tls.connect(host, uri.port_u16().unwrap_or(HTTPS_PORT)).await?),
-        None => {
-            let stream = TcpStream::connect((host, uri.port_u16().unwrap_or(HTTP_PORT))).await?;
-            stream.set_nodelay(true)?;
-            Box::new(stream)
-        }
+        None => Box::new(dns::connect(host, uri.port_u16().unwrap_or(HTTP_PORT)).await?),
     };
     Ok(TokioIo::new(stream))
 }

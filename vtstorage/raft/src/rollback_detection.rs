@@ -71,6 +71,10 @@ pub(super) async fn check_for_rollback(
     let Some(member) = state.member(local.node).filter(|_| state.members.len() > 1) else {
         return Ok(RollbackCheck::NotNeeded);
     };
+    // The first lookup of a name may take longer than a probe.
+    let addrs = state.members.values().map(|member| member.addr.as_str());
+    let addrs = Vec::from_iter(addrs.filter(|addr| pre_restore_addr(addr).is_none()));
+    join_all(addrs.iter().map(|addr| discovery.resolver.resolve(addr))).await;
     reject_duplicate_node(peers, info, &local, &member.addr).await?;
     let restored = probe_restored_peers(peers, discovery, info, &local, &state).await?;
     let is_fresh_restore = local.is_provisional();

@@ -525,6 +525,7 @@ async fn propagate_cluster_state(
     }
     let mut states = cluster.states();
     let mut disk_pressure = DiskPressureReporter::new();
+    let own_addr = cluster.introduction().member.addr;
     loop {
         let state = states.borrow_and_update().clone();
         if let Some(state) = state {
@@ -532,6 +533,7 @@ async fn propagate_cluster_state(
             engine.follow_stored_days(&state);
             credentials.rebind(state.cluster);
             credentials.set_members_key(state.members_key.as_ref());
+            credentials.set_other_members(&state, cluster.id(), &own_addr);
             settings_logger.log_changes(&state, cluster.id(), flags, &engine);
             disk_pressure.report(&state, cluster.id());
         }

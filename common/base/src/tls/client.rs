@@ -3,6 +3,7 @@
 use super::TlsError;
 use super::pem::{self, CertKeyPaths};
 use super::versions::crypto_provider;
+use crate::dns;
 use crate::reload::HotReloaded;
 use parking_lot::RwLock;
 use std::collections::HashMap;
@@ -97,17 +98,25 @@ impl ClientTls {
     /// # Errors
     /// Fails if the host is unreachable or its certificate is invalid. The message says which.
     pub async fn connect(&self, host: &str, port: u16) -> io::Result<TlsStream<TcpStream>> {
+        self.connect_to_any(host, &dns::resolve(host, port).await?).await
+    }
+
+    /// Like [`Self::connect`], for a host that has been resolved to `addrs`.
+    ///
+    /// # Errors
+    /// Same as [`Self::connect`].
+    pub async fn connect_to_any(&self, host: &str, addrs: &[SocketAddr]) -> io::Result<TlsStream<TcpStream>> {
         if let Some(name) = &self.server_name {
-            return self.connect_as(name.clone(), host, port).await;
+            return self.connect_as(name.clone(), host, addrs).await;
         }
         let dialed_name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         let Some(name) = self.resolved_name(host) else {
-            return self.connect_as(dialed_name, host, port).await;
+            return self.connect_as(dialed_name, host, addrs).await;
         };
-        match self.connect_as(name, host, port).await {
+        match self.connect_as(name, host, addrs).await {
             // The certificate may list the address but not the name.
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                let connected = self.connect_as(dialed_name, host, port).await;
+                let connected = self.connect_as(dialed_name, host, addrs).await;
                 connected.map_err(|_| error)
             }
             connected => connected,
@@ -121,9 +130,14 @@ impl ClientTls {
     }
 
     /// Connects to `host`, whose certificate must be valid for `name`.
-    async fn connect_as(&self, name: ServerName<'static>, host: &str, port: u16) -> io::Result<TlsStream<TcpStream>> {
-        let stream = TcpStream::connect((host, port)).await?;
-        stream.set_nodelay(true)?;
+    async fn connect_as(
+        &self,
+        name: ServerName<'static>,
+        host: &str,
+        addrs: &[SocketAddr],
+    ) -> io::Result<TlsStream<TcpStream>> {
+        let stream = dns::connect_to_any(addrs).await?;
+        let port = addrs.first().map_or(0, SocketAddr::port);
         let config = Arc::clone(&self.config.load());
         let connected = TlsConnector::from(config).connect(name, stream).await;
         connected.map_err(|error| {

@@ -67,7 +67,7 @@ async fn serve_after_first_state(view: Arc<RemoteClusterView>, lifecycle: Server
     if view.is_stopped() {
         lifecycle.enter(ServerPhase::Serving);
         tracing::info!("ready to serve");
-    } else if let Some(state) = view.wait_for_state().await {
+    } else if let Some(state) = view.wait_until_usable().await {
         lifecycle.enter(ServerPhase::Serving);
         tracing::info!(cluster = %state.cluster, nodes = state.members.len(), "ready to serve");
     }

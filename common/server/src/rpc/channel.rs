@@ -1,19 +1,18 @@
 //! Connections to storage nodes.
 
+use super::connection::NodeConnection;
 use axum::http::Uri;
 use common_base::tls::ClientTls;
+use futures::TryFutureExt as _;
 use hyper_util::rt::TokioIo;
-use std::io;
 use std::time::Duration;
-use tokio::net::TcpStream;
-use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Error};
 use tower::service_fn;
 
-/// The port used for addresses that have none.
+/// The ports used for addresses that have none.
+const DEFAULT_HTTP_PORT: u16 = 80;
 const DEFAULT_HTTPS_PORT: u16 = 443;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often a silent node is pinged, so that a network partition is detected even if no call fails.
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 /// Long enough for a busy machine, and short enough that callers do not wait long for a dead one.
@@ -40,29 +39,19 @@ pub enum IdleKeepalive {
 /// Fails if `addr` is not a valid address.
 pub fn connect_lazily(addr: &str, tls: Option<&ClientTls>, keepalive: IdleKeepalive) -> Result<Channel, Error> {
     let endpoint = Endpoint::from_shared(format!("http://{addr}"))?
-        .connect_timeout(CONNECT_TIMEOUT)
-        .tcp_nodelay(true)
         .http2_keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT)
         .keep_alive_while_idle(keepalive == IdleKeepalive::Enabled)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-    match tls {
-        None => Ok(endpoint.connect_lazy()),
-        Some(tls) => {
-            let tls = tls.clone();
-            let connect = move |uri: Uri| connect_over_tls(tls.clone(), uri);
-            Ok(endpoint.connect_with_connector_lazy(service_fn(connect)))
-        }
-    }
-}
-
-/// Opens a TLS connection. The gRPC client treats it as a plaintext connection, so it does not have to deal with
-/// certificates.
-async fn connect_over_tls(tls: ClientTls, uri: Uri) -> io::Result<TokioIo<TlsStream<TcpStream>>> {
-    let host = uri.host().unwrap_or_default();
-    // The URI includes the brackets around an IPv6 address.
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    let port = uri.port_u16().unwrap_or(DEFAULT_HTTPS_PORT);
-    tls.connect(host, port).await.map(TokioIo::new)
+    let default_port = tls.map_or(DEFAULT_HTTP_PORT, |_| DEFAULT_HTTPS_PORT);
+    let tls = tls.cloned();
+    let connect = move |uri: Uri| {
+        // The URI includes the brackets around an IPv6 address.
+        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
+        let port = uri.port_u16().unwrap_or(default_port);
+        NodeConnection::open(host, port, tls.clone()).map_ok(TokioIo::new)
+    };
+    // The endpoint has no connect timeout, because it would include the name lookup.
+    Ok(endpoint.connect_with_connector_lazy(service_fn(connect)))
 }

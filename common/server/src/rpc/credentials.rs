@@ -3,17 +3,17 @@
 use super::secrets::{SecretMatch, SharedSecret, SharedSecretSet};
 use crate::access::ClusterSecrets;
 use arc_swap::ArcSwapOption;
-use axum::http::{Extensions, HeaderMap};
+use axum::http::{Extensions, HeaderMap, Uri};
+use common_base::dns;
 use common_base::reload::HotReloaded;
 use common_base::tls::{ClientTls, VerifiedClient};
-use common_cluster::{ClusterId, MembersKeyState};
+use common_cluster::{ClusterId, ClusterState, MembersKeyState, NodeId};
 use parking_lot::RwLock;
 use ring::hmac;
+use std::collections::BTreeSet;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use subtle::ConstantTimeEq as _;
-use tokio::net::lookup_host;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
@@ -45,6 +45,8 @@ pub struct NodeCredentials {
     cluster: Arc<RwLock<Option<ClusterId>>>,
     /// The key shared by the cluster members, if this node is a member.
     members_key: Arc<ArcSwapOption<MembersKeyState>>,
+    /// The `name:port` addresses of the other members, if this node is a member.
+    other_members: Arc<RwLock<BTreeSet<String>>>,
     /// TLS settings for outgoing calls.
     tls: Option<ClientTls>,
     /// True if callers must present a client certificate.
@@ -120,6 +122,36 @@ impl NodeCredentials {
         }
     }
 
+    /// Records the names of the members other than this node, and starts to resolve the new ones. A node may first need
+    /// another one for an election, when there is no time to wait for a name server.
+    pub fn set_other_members(&self, state: &ClusterState, own_id: NodeId, own_addr: &str) {
+        let mut addrs = BTreeSet::new();
+        for member in state.members.values() {
+            if member.id != own_id
+                && member.addr != own_addr
+                && let Some((host, _)) = dns::split_address(&member.addr).filter(|(host, _)| dns::is_name(host))
+            {
+                dns::prefetch(host);
+                addrs.insert(member.addr.clone());
+            }
+        }
+        *self.other_members.write() = addrs;
+    }
+
+    /// Checks that a call is not meant for another member. That happens if this node has taken over the member's IP
+    /// address, and the caller has not resolved the name since. A write would then count for a replica that lacks it.
+    ///
+    /// # Errors
+    /// UNAVAILABLE if the call is addressed to the name of another member.
+    pub(super) fn check_recipient(&self, uri: &Uri) -> Result<(), Status> {
+        match uri.authority() {
+            Some(addr) if self.other_members.read().contains(addr.as_str()) => Err(Status::unavailable(format!(
+                "{addr} resolves to the address of another storage node"
+            ))),
+            _ => Ok(()),
+        }
+    }
+
     /// Checks that the caller is a cluster member, as far as that can be verified.
     ///
     /// # Errors
@@ -177,8 +209,9 @@ impl NodeCredentials {
     /// # Errors
     /// Fails if the name cannot be resolved.
     pub async fn resolve(&self, addr: &str) -> io::Result<Vec<String>> {
-        let found: Vec<SocketAddr> = lookup_host(addr).await?.collect();
-        if let (Some(tls), Some((host, _))) = (&self.tls, addr.rsplit_once(':')) {
+        let (host, port) = dns::split_address(addr).ok_or(io::ErrorKind::InvalidInput)?;
+        let found = dns::resolve(host, port).await?;
+        if let Some(tls) = &self.tls {
             tls.record_resolved(host, &found);
         }
         Ok(found.iter().map(ToString::to_string).collect())

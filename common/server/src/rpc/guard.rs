@@ -69,6 +69,7 @@ async fn authenticate(State(credentials): State<NodeCredentials>, mut request: R
     let admitted = credentials
         .check_connection(request.extensions())
         .and_then(|()| credentials.check_headers(request.headers(), required))
+        .and_then(|()| credentials.check_recipient(request.uri()))
         .and_then(|()| {
             if is_member_only {
                 credentials.check_member(request.headers())

@@ -9,6 +9,7 @@
 mod channel;
 mod cluster_check;
 mod config;
+mod connection;
 mod credentials;
 pub mod downsampling_calls;
 pub mod erase_frames;

@@ -12,6 +12,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// True if every address that `host:port` resolves to refuses connections. Returns false if that is uncertain.
 pub(super) async fn is_connection_refused(addr: &str) -> bool {
+    // A kept address must not be used: the process may be running at a newer one.
     let Ok(Ok(addrs)) = timeout(PROBE_TIMEOUT, lookup_host(addr)).await else {
         return false;
     };

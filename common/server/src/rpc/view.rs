@@ -10,6 +10,7 @@ use super::proto::StateFrame;
 use super::state_from_frame;
 use super::status::message_with_cause;
 use common_base::backoff::Backoff;
+use common_base::dns;
 use common_cluster::{ClusterMember, ClusterState, ClusterView, NodeId, StorageNode, StoreStats};
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt as _};
@@ -118,6 +119,20 @@ impl RemoteClusterView {
         let state = changes.wait_for(Option::is_some).await.ok()?;
         state.clone()
     }
+
+    /// Waits for the first state, and for the lookups of its members' names, which could outlast the deadline of a call.
+    pub async fn wait_until_usable(&self) -> Option<Arc<ClusterState>> {
+        let state = self.wait_for_state().await?;
+        let lookups = Vec::from_iter(member_hosts(&state).map(dns::wait_for_first_lookup));
+        join_all(lookups).await;
+        Some(state)
+    }
+}
+
+/// Returns the hosts in the addresses of the members.
+fn member_hosts(state: &ClusterState) -> impl Iterator<Item = &str> {
+    let addrs = state.members.values().map(|member| member.addr.as_str());
+    addrs.filter_map(dns::split_address).map(|(host, _)| host)
 }
 
 impl Drop for RemoteClusterView {
@@ -193,13 +208,9 @@ impl RemoteClusterViewInner {
     /// Returns the addresses that can provide the state: the resolved seed addresses and all members.
     async fn candidates(&self) -> Vec<String> {
         let mut candidates = BTreeSet::new();
-        for addr in &self.addresses {
-            match timeout(REQUEST_TIMEOUT, self.credentials.resolve(addr)).await {
-                Ok(Ok(resolved)) => candidates.extend(resolved),
-                Ok(Err(error)) => tracing::debug!(%addr, %error, "cannot resolve the address of a storage node"),
-                Err(_) => tracing::debug!(%addr, "timed out resolving the address of a storage node"),
-            }
-        }
+        let lookups = self.addresses.iter().map(|addr| self.credentials.resolve(addr));
+        // A lookup logs its own failure.
+        candidates.extend(join_all(lookups).await.into_iter().flatten().flatten());
         candidates.extend(self.members());
         candidates.into_iter().collect()
     }
@@ -326,6 +337,7 @@ impl RemoteClusterViewInner {
         });
         if adopted {
             self.nodes.retain_members(&state);
+            member_hosts(&state).for_each(dns::prefetch);
         }
         Ok(adopted)
     }

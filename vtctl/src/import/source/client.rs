@@ -3,7 +3,9 @@
 use crate::import::ImportArguments;
 use crate::import::session::print;
 use crate::requests::format_error_chain;
+use common_base::dns;
 use common_server::forward_proxy::{ForwardProxy, ProxyRules, proxy_note};
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::{ACCEPT, HeaderMap, HeaderName, HeaderValue};
 use reqwest::redirect::Policy;
 use reqwest::{Certificate, Client, Proxy, Url};
@@ -83,6 +85,15 @@ pub(super) struct SourceClient {
     has_connected: Cell<bool>,
 }
 
+struct SharedResolver;
+
+impl Resolve for SharedResolver {
+    fn resolve(&self, name: Name) -> Resolving {
+        // The client replaces port 0 with the port of the URL.
+        Box::pin(async move { Ok(Box::new(dns::resolve(name.as_str(), 0).await?.into_iter()) as Addrs) })
+    }
+}
+
 impl SourceClient {
     pub(super) fn new(url: &Url, arguments: &ImportArguments) -> Result<Self, SourceError> {
         // This fails harmlessly if a provider is already installed.
@@ -90,6 +101,7 @@ impl SourceClient {
         let mut builder = Client::builder()
             .default_headers(parse_headers(&arguments.source_headers)?)
             .redirect(Policy::none())
+            .dns_resolver(SharedResolver)
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(REQUEST_TIMEOUT);
         let proxy = ProxyRules::from_environment().proxy_for(url.as_str());

@@ -3,8 +3,10 @@
 
 use super::error::{ProviderDataError, ProviderError};
 use crate::access::UsersFileError;
+use crate::blocking_client::build_agent;
 use crate::forward_proxy::{ForwardProxy, ProxyRules, proxy_note};
 use common_base::config::redact_secrets;
+use common_base::dns;
 use common_base::telemetry::LogThrottle;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -71,7 +73,7 @@ impl TrustSettings {
         if url.scheme() == "https" || proxy.is_some_and(ForwardProxy::uses_tls) {
             config = config.tls_config(self.tls()?);
         }
-        Ok(config.build().into())
+        Ok(build_agent(config.build()))
     }
 
     /// Returns the proxy for requests to `url`. Loopback has none: it may use plain HTTP only because its requests never
@@ -164,6 +166,9 @@ impl ProviderClient {
 
     /// Builds a new agent for each request. Requests are rare, and this picks up changes to the CA file.
     fn agent(&self, url: &Url) -> Result<Agent, ProviderError> {
+        if let (Some(host), None) = (url.host_str(), TrustSettings::proxy_for(url)) {
+            dns::block_for_first_lookup(host);
+        }
         let agent = self.trust.agent(url, REQUEST_TIMEOUT);
         agent.map_err(|error| self.record_failure(url, error))
     }

@@ -1,6 +1,7 @@
 //! Tests of caller authentication by secret and cluster id.
 
 use super::*;
+use proptest::strategy::ValueTree as _;
 
 /// Returns the headers that `caller` sends with its calls.
 fn headers(caller: &NodeCredentials) -> HeaderMap {
@@ -212,4 +213,31 @@ fn forwarding_raft_commands_requires_the_cluster_id() {
         node.check_headers(&headers(&outsider), RequiredMetadata::Protocol)
             .is_ok()
     );
+}
+
+/// The name `localhost` stands for a member whose former IP address now belongs to the node that listens.
+#[tokio::test]
+async fn a_call_to_the_name_of_another_member_is_rejected() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let name = format!("localhost:{port}");
+    let credentials = NodeCredentials::default();
+    let routes = axum::Router::new().fallback(async || Status::unimplemented("").into_http::<axum::body::Body>());
+    tokio::spawn(axum::serve(listener, with_auth(routes, credentials.clone())).into_future());
+
+    let mut state = state().new_tree(&mut Default::default()).unwrap().current();
+    let mut member = member().new_tree(&mut Default::default()).unwrap().current();
+    member.id = NodeId(1);
+    member.addr.clone_from(&name);
+    state.members = [(member.id, member)].into();
+    let client = StorageNodeClient::new(&name, NodeCredentials::default()).unwrap();
+    for (own_id, own_addr, code) in [
+        (NodeId(2), "other:1", Code::Unavailable),
+        // The member has changed its address, or has returned with an empty disk.
+        (NodeId(1), "other:1", Code::Unimplemented),
+        (NodeId(2), name.as_str(), Code::Unimplemented),
+    ] {
+        credentials.set_other_members(&state, own_id, own_addr);
+        assert_eq!(client.hello().await.unwrap_err().code(), code, "{own_id} at {own_addr}");
+    }
 }
