@@ -15,7 +15,7 @@ use bytes::Bytes;
 use futures::TryStreamExt as _;
 use metrics::{counter, describe_counter, describe_histogram, histogram};
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt as _};
+use object_store::{GetOptions, GetResult, ObjectStore, ObjectStoreExt as _};
 use retry::BucketHealth;
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -160,9 +160,17 @@ impl BucketClient {
 
     /// Reads a whole object. `bytes` is its approximate size, which determines the timeout.
     pub(super) async fn get(&self, name: &str, bytes: u64) -> Result<Bytes, BucketError> {
-        let get = |store: Arc<dyn ObjectStore>, path: Path| async move { store.get(&path).await?.bytes().await };
-        let read = self.retry(|| self.request(READ, name, bytes, get)).await;
-        read.inspect(|bytes| self.count_bytes(READ, bytes.len() as u64))
+        self.download(name, None, bytes).await
+    }
+
+    /// Reads a whole object, and returns the result of `check` for it.
+    pub(super) async fn get_checked<T>(
+        &self,
+        name: &str,
+        bytes: u64,
+        check: impl Fn(Bytes) -> Result<T, BucketError>,
+    ) -> Result<T, BucketError> {
+        self.download_checked(name, None, bytes, check).await
     }
 
     /// Reads a piece of an object and verifies its checksum.
@@ -175,21 +183,38 @@ impl BucketClient {
         &self,
         name: &str,
         range: Range<u64>,
-        check: impl FnOnce(Bytes) -> Result<T, BucketError>,
+        check: impl Fn(Bytes) -> Result<T, BucketError>,
     ) -> Result<T, BucketError> {
         let bytes = range.end.saturating_sub(range.start);
-        let get = |store: Arc<dyn ObjectStore>, path: Path| {
-            let range = range.clone();
-            async move { store.get_range(&path, range).await }
-        };
-        let read = self.retry(|| self.request(READ, name, bytes, get)).await;
-        let checked = read
-            .inspect(|bytes| self.count_bytes(READ, bytes.len() as u64))
-            .and_then(check);
+        let checked = self.download_checked(name, Some(range), bytes, check).await;
         if checked.as_ref().is_err_and(BucketError::is_loss) {
             self.count_error(READ);
         }
         checked
+    }
+
+    /// The bytes may have been damaged on their way, so an object counts as corrupt only if two downloads fail `check`.
+    async fn download_checked<T>(
+        &self,
+        name: &str,
+        range: Option<Range<u64>>,
+        bytes: u64,
+        check: impl Fn(Bytes) -> Result<T, BucketError>,
+    ) -> Result<T, BucketError> {
+        match check(self.download(name, range.clone(), bytes).await?) {
+            Err(BucketError::Corrupt { .. }) => {}
+            checked => return checked,
+        }
+        check(self.download(name, range, bytes).await?)
+    }
+
+    async fn download(&self, name: &str, range: Option<Range<u64>>, bytes: u64) -> Result<Bytes, BucketError> {
+        let get = |store: Arc<dyn ObjectStore>, path: Path| {
+            let options = GetOptions::new().with_range(range.clone());
+            async move { read_body(store.get_opts(&path, options).await?).await }
+        };
+        let read = self.retry(|| self.request(READ, name, bytes, get)).await;
+        read.inspect(|bytes| self.count_bytes(READ, bytes.len() as u64))
     }
 
     pub(super) async fn put(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
@@ -339,6 +364,19 @@ impl BucketClient {
         let price = self.reads.cost_in_millionths() + self.writes.cost_in_millionths();
         counter!("vt_bucket_price_millionths_total").absolute(price as u64);
     }
+}
+
+/// Fails if the body is shorter than the server has announced. A truncated object is announced with its real length.
+async fn read_body(response: GetResult) -> object_store::Result<Bytes> {
+    let announced = response.range.end.saturating_sub(response.range.start);
+    let body = response.bytes().await?;
+    if (body.len() as u64) < announced {
+        return Err(object_store::Error::Generic {
+            store: "HTTP",
+            source: format!("incomplete response: {} of {announced} bytes", body.len()).into(),
+        });
+    }
+    Ok(body)
 }
 
 /// Formats an error with its sources. The HTTP client's own message is only "error sending request". The cause, such as

@@ -1,10 +1,11 @@
 //! Builds the clients for S3, GCS and Azure, with their credentials.
 
 mod proxies;
+mod resolver;
+mod responses;
 mod settings;
 #[cfg(test)]
 mod tests;
-mod web_pages;
 
 use super::address::CloudProvider;
 use super::config::BucketConfig;
@@ -14,10 +15,10 @@ use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::path::Path;
 use object_store::{ObjectStore, RetryConfig};
+use responses::ResponseGuardConnector;
 use settings::{CloudSetting, canonical_key, invalid, is_url};
 use std::ffi::OsString;
 use std::sync::Arc;
-use web_pages::WebPageGuardConnector;
 
 /// Number of retries by the HTTP client. Together they take less than a second. `client::retry` adds the longer ones.
 const HTTP_CLIENT_RETRIES: usize = 3;
@@ -93,7 +94,7 @@ fn build(
     // The three builders have the same methods, but share no trait.
     macro_rules! build {
         ($builder:ident, $with_bucket:ident) => {{
-            let mut builder = $builder::new().with_http_connector(WebPageGuardConnector);
+            let mut builder = $builder::new().with_http_connector(ResponseGuardConnector);
             for setting in settings {
                 builder = builder.with_config(setting.key.parse().map_err(to_error)?, &setting.value);
             }
@@ -175,8 +176,12 @@ fn find<'s>(settings: &'s [CloudSetting], key: &str) -> Option<&'s CloudSetting>
 }
 
 fn is_enabled(setting: Option<&CloudSetting>) -> bool {
-    let values = ["1", "true", "on", "yes", "y"];
-    setting.is_some_and(|setting| values.iter().any(|value| setting.value.eq_ignore_ascii_case(value)))
+    setting.is_some_and(|setting| is_true(&setting.value))
+}
+
+fn is_true(value: &str) -> bool {
+    let spellings = ["1", "true", "on", "yes", "y"];
+    spellings.iter().any(|spelling| value.eq_ignore_ascii_case(spelling))
 }
 
 fn s3_endpoint(settings: &[CloudSetting]) -> Option<&CloudSetting> {

@@ -21,6 +21,31 @@ const WRITE_ONCE_RESPONSES: [&str; 9] = [
     "objectunderretention",
 ];
 
+/// Parts of the messages, in lower case, of transient failures that have no status.
+const INTERRUPTION_MESSAGES: [&str; 9] = [
+    "http error: ",
+    // A response that a gateway has cut short or replaced
+    "invalid list response",
+    "invalid bulk delete response",
+    "header missing from response",
+    "incomplete response",
+    // A directory on a network file system
+    "input/output error",
+    "stale file handle",
+    "connection timed out",
+    "transport endpoint is not connected",
+];
+
+const TEMPORARY_ERROR_PREFIX: &str = "temporary error with ";
+
+/// A response whose body reports a temporary error, although its status does not.
+#[derive(Debug, thiserror::Error)]
+#[error("{TEMPORARY_ERROR_PREFIX}status code: {status}: {body}")]
+pub(super) struct TemporaryErrorResponse {
+    pub(super) status: StatusCode,
+    pub(super) body: String,
+}
+
 /// An error of the bucket, or of the local store whose partition is being uploaded.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum BucketError {
@@ -53,6 +78,8 @@ pub enum BucketError {
 pub enum BucketRequestFailure {
     #[error("status {0}")]
     Status(StatusCode),
+    #[error("a temporary error with status {0}")]
+    Temporary(StatusCode),
     #[error("the object is write-once (retention policy, object lock or legal hold)")]
     WriteOnce,
     #[error("the request timed out")]
@@ -67,15 +94,18 @@ impl BucketRequestFailure {
     /// Classifies an error of `object_store` by its message, because the error type that has the status is private.
     pub(super) fn from_message(message: &str) -> Self {
         let response = message.split_once("status code: ").map(|(_, response)| response);
-        let status = response.and_then(|response| response.get(..3)?.parse().ok());
+        // Azure deletes in batches, in which each object has its own status.
+        let batch_status = message.rsplit_once("(code: ").map(|(_, status)| status);
+        let status = response.or(batch_status).and_then(|text| text.get(..3)?.parse().ok());
         let text = response.unwrap_or(message).to_ascii_lowercase();
         let is_write_once = WRITE_ONCE_RESPONSES.iter().any(|known| text.contains(known));
         match status {
             Some(StatusCode::BAD_REQUEST | StatusCode::FORBIDDEN | StatusCode::CONFLICT) if is_write_once => {
                 Self::WriteOnce
             }
+            Some(status) if message.contains(TEMPORARY_ERROR_PREFIX) => Self::Temporary(status),
             Some(status) => Self::Status(status),
-            None if message.contains("HTTP error: ") => Self::Connection,
+            None if INTERRUPTION_MESSAGES.iter().any(|known| text.contains(known)) => Self::Connection,
             None if is_write_once => Self::WriteOnce,
             None => Self::Other,
         }
@@ -85,8 +115,9 @@ impl BucketRequestFailure {
         match self {
             Self::Status(StatusCode::NOT_IMPLEMENTED) | Self::WriteOnce | Self::Other => false,
             Self::Status(StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS) => true,
-            Self::Status(status) => status.is_server_error(),
-            Self::Timeout | Self::Connection => true,
+            // Azure's metadata service sends 410 during its updates, and gateways send 499 for a broken upload.
+            Self::Status(status) => status.is_server_error() || matches!(status.as_u16(), 410 | 499),
+            Self::Temporary(_) | Self::Timeout | Self::Connection => true,
         }
     }
 }

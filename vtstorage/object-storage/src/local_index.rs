@@ -109,8 +109,8 @@ impl LocalRunIndex {
         let manifest = match self.manifest(run) {
             Some(manifest) => manifest,
             None => {
-                let bytes = client.get(&run.manifest, 0).await?;
-                let manifest = RunManifest::decode(run, &bytes)?;
+                let decode = |bytes: Bytes| Ok((RunManifest::decode(run, &bytes)?, bytes));
+                let (manifest, bytes) = client.get_checked(&run.manifest, 0, decode).await?;
                 write_atomically(&self.0.join(MANIFEST_FILE), &bytes)?;
                 manifest
             }

@@ -99,7 +99,8 @@ impl BucketStore {
         else {
             return Ok(None);
         };
-        decode_partition_record(record, &self.client.get(record, 0).await?).map(Some)
+        let decode = |bytes: Bytes| decode_partition_record(record, &bytes);
+        self.client.get_checked(record, 0, decode).await.map(Some)
     }
 
     /// Reads a small object whose name the caller chooses.

@@ -146,10 +146,16 @@ fn add_intact_blocks(
     number: usize,
     entry: &ObjectEntry,
 ) -> Result<(), BucketError> {
-    let Some(bytes) = none_if_lost(worker.wait(worker.client.get(&entry.name, entry.bytes())))? else {
+    // The bytes may be damaged on their way, so a block is given up only if it is corrupt in two downloads.
+    let download = || none_if_lost(worker.wait(worker.client.get(&entry.name, entry.bytes())));
+    let downloads = [download()?, download()?];
+    if downloads.iter().all(Option::is_none) {
         return Ok(());
+    }
+    let in_object = |piece: ObjectPiece| {
+        let mut copies = downloads.iter().flatten();
+        copies.find_map(|bytes| piece.extract(&entry.name, bytes, 0).ok())
     };
-    let in_object = |piece: ObjectPiece| piece.extract(&entry.name, &bytes, 0).ok();
     let in_index = |piece: ObjectPiece| in_object(piece).or_else(|| local_index.piece(number, entry, piece));
     for block in &entry.blocks {
         worker.checkpoint()?;

@@ -46,14 +46,20 @@ impl BucketStore {
 
 impl BucketClient {
     pub(super) async fn get_manifest(&self, run: &RunDescriptor) -> Result<RunManifest, BucketError> {
-        RunManifest::decode(run, &self.get(&run.manifest, 0).await?)
+        self.get_checked(&run.manifest, 0, |bytes| RunManifest::decode(run, &bytes))
+            .await
     }
 }
 
 impl BucketWorker {
     /// Downloads an object, verifies its checksums and returns its blocks.
     pub(super) fn read_object(&self, entry: &ObjectEntry) -> Result<Vec<PackedBlock>, BucketError> {
-        decode_object(entry, &self.wait(self.client.get(&entry.name, entry.bytes()))?)
+        // Like `get_checked`, but the decoding counts as work of this job, and not as waiting.
+        let download = || self.wait(self.client.get(&entry.name, entry.bytes()));
+        match decode_object(entry, &download()?) {
+            Err(BucketError::Corrupt { .. }) => decode_object(entry, &download()?),
+            decoded => decoded,
+        }
     }
 
     /// Downloads an object and calls `visit` with each batch of its rows.

@@ -10,6 +10,9 @@ use futures::{StreamExt as _, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use vtstorage_object_storage::PlainBucket;
 
+/// The bytes may be damaged on their way, so an object counts as corrupt only if this many downloads are.
+const DOWNLOAD_ATTEMPTS: usize = 2;
+
 #[derive(Clone)]
 pub(super) struct BackupLocation {
     pub(super) bucket: PlainBucket,
@@ -105,13 +108,14 @@ impl BackupLocation {
 
     /// Reads a chunk or a manifest.
     pub(super) async fn read_object(&self, name: &ObjectName) -> Result<Bytes, BackupError> {
-        let bytes = self.bucket.get(name.as_str(), CHUNK_BYTES).await?;
-        let content = bytes.clone();
-        if blocking(move || Ok(sha256(&content))).await? == name.sha256() {
-            Ok(bytes)
-        } else {
-            Err(BackupError::CorruptObject(name.as_str().to_owned()))
+        for _ in 0..DOWNLOAD_ATTEMPTS {
+            let bytes = self.bucket.get(name.as_str(), CHUNK_BYTES).await?;
+            let content = bytes.clone();
+            if blocking(move || Ok(sha256(&content))).await? == name.sha256() {
+                return Ok(bytes);
+            }
         }
+        Err(BackupError::CorruptObject(name.as_str().to_owned()))
     }
 
     pub(super) async fn read_manifest(&self, name: &ObjectName) -> Result<NodeManifest, BackupError> {

@@ -5,6 +5,7 @@ use super::flags::{config, open_error};
 use super::runs::upload_test_run;
 use super::server::{self, MockBucketFault, MockBucketServer};
 use super::*;
+use axum::http::StatusCode;
 use common_plan::query::{
     CatalogQuery, Column, Predicate, QueryShape, RowOrder, RowProjection, RowsQuery, SpanFilter, TextMatch, TraceOrder,
 };
@@ -190,7 +191,7 @@ async fn queries_fail_during_a_bucket_outage_and_succeed_afterwards() {
             MockBucketFault::Forbidden,
             "in the bucket: status 403",
         ),
-        (&default_timeouts, MockBucketFault::ShortRead, "in the bucket"),
+        (&short_timeouts, MockBucketFault::ShortRead, "cannot read"),
         (&short_timeouts, MockBucketFault::Busy(usize::MAX), "cannot read"),
         (
             &short_timeouts,
@@ -253,6 +254,60 @@ async fn uploads_and_queries_retry_on_a_busy_bucket_and_health_checks_do_not() {
     make_busy();
     let error = bucket.get_versioned("note").await.unwrap_err();
     assert!(error.public_message().contains("status 503"), "{error}");
+}
+
+#[tokio::test]
+async fn temporary_errors_are_retried_whatever_their_status() {
+    let cloud = CloudFixture::s3().await;
+    let bucket = cloud.open(&[]);
+    let respond = |status, body, times| cloud.server.lock().fault = MockBucketFault::Response(status, body, times);
+    let timeout = "<Error><Code>RequestTimeout</Code></Error>";
+    respond(StatusCode::BAD_REQUEST, timeout, QUICK_ATTEMPTS);
+    bucket.client.put("folder/object", "content".into()).await.unwrap();
+
+    let conflict = "<Error><Code>ConditionalRequestConflict</Code></Error>";
+    respond(StatusCode::CONFLICT, conflict, 1);
+    assert!(bucket.put_if_unchanged("note", "a".into(), None).await.unwrap());
+
+    // Without a retry, the first listing would be empty.
+    for (status, body) in [
+        (
+            StatusCode::OK,
+            "<?xml version=\"1.0\"?>\n<Error><Code>InternalError</Code></Error>",
+        ),
+        (StatusCode::OK, "<ListBucketResult><Contents><Ke"),
+        (
+            StatusCode::FORBIDDEN,
+            r#"{"errors": [{"reason": "rateLimitExceeded"}]}"#,
+        ),
+    ] {
+        respond(status, body, 1);
+        assert_eq!(
+            bucket.client.list_objects("folder").await.unwrap(),
+            ["folder/object"],
+            "{body}"
+        );
+    }
+
+    respond(
+        StatusCode::BAD_REQUEST,
+        "<Error><Code>InvalidArgument</Code></Error>",
+        1,
+    );
+    assert!(!bucket.client.list_objects("folder").await.unwrap_err().is_transient());
+}
+
+#[tokio::test]
+async fn a_damaged_download_is_not_corruption() {
+    let cloud = CloudFixture::s3().await;
+    let runs = cloud.upload_days(1).await;
+    let bucket = cloud.open(&[]);
+    let damage_next_read = || cloud.server.lock().fault = MockBucketFault::DamagedRead;
+    damage_next_read();
+    assert_eq!(cloud.fixture.count(&bucket, &runs, by_id(3)).await.unwrap(), 4);
+    assert_eq!(cloud.server.lock().fault, MockBucketFault::None);
+    damage_next_read();
+    bucket.digest(&runs[0], Default::default(), |_| true).await.unwrap();
 }
 
 #[tokio::test]

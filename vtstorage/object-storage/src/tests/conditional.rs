@@ -206,6 +206,15 @@ async fn a_write_once_refusal_differs_from_a_conflict() {
 }
 
 #[test]
+fn a_failure_within_an_azure_batch_has_its_own_status() {
+    let message = "Bulk delete request failed for key a: The server is busy. (code: 503)";
+    assert_eq!(
+        BucketRequestFailure::from_message(message),
+        BucketRequestFailure::Status(StatusCode::SERVICE_UNAVAILABLE)
+    );
+}
+
+#[test]
 fn a_refusal_within_an_azure_batch_is_recognized_by_its_message() {
     let message = "This operation is not permitted as the blob is immutable due to a policy. (code: 409)";
     assert_eq!(

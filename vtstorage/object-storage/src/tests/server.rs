@@ -27,6 +27,10 @@ pub(super) enum MockBucketFault {
     UnresponsiveAfter(usize),
     /// Range reads return one byte too few.
     ShortRead,
+    /// Responds with this status and body to this many requests.
+    Response(StatusCode, &'static str, usize),
+    /// The next read has wrong bytes.
+    DamagedRead,
 }
 
 #[derive(Default)]
@@ -91,6 +95,10 @@ impl MockBucketState {
                 self.fault = MockBucketFault::Busy(remaining - 1);
                 StatusCode::SERVICE_UNAVAILABLE.into_response()
             }
+            (MockBucketFault::Response(status, body, remaining @ 1..), _) => {
+                self.fault = MockBucketFault::Response(status, body, remaining - 1);
+                (status, body).into_response()
+            }
             (MockBucketFault::Forbidden, _) => {
                 (StatusCode::FORBIDDEN, "<Error>the key of the operator</Error>").into_response()
             }
@@ -126,9 +134,14 @@ impl MockBucketState {
     }
 
     fn get(&mut self, name: &str, range: Option<&str>) -> Response {
-        let Ok(object) = fs::read(self.folder.join(name)).map(Bytes::from) else {
+        let Ok(mut object) = fs::read(self.folder.join(name)) else {
             return StatusCode::NOT_FOUND.into_response();
         };
+        if self.fault == MockBucketFault::DamagedRead {
+            self.fault = MockBucketFault::None;
+            object.iter_mut().for_each(|byte| *byte ^= 1);
+        }
+        let object = Bytes::from(object);
         let metadata = [(header::ETAG, "\"1\""), (header::LAST_MODIFIED, MODIFIED)];
         let Some((first, last)) = range.and_then(|range| range.strip_prefix("bytes=")?.split_once('-')) else {
             return (metadata, object).into_response();
