@@ -202,7 +202,8 @@ pub(crate) enum CliCommand {
     /// Remove a node from the cluster permanently
     ///
     /// Use this for a node that will not come back, after `vtctl repair NODE` has restored its replicas. A node that still
-    /// holds spans is drained first. Hints (writes that it keeps for other nodes) are lost.
+    /// holds spans is drained first. Hints (writes that it keeps for other nodes) are lost. So are the spans of which a
+    /// dead node has the only replica: see `vtctl discard-lost-spans`.
     ///
     /// Without --yes, only shows what would happen.
     #[command(verbatim_doc_comment)]
@@ -213,7 +214,7 @@ pub(crate) enum CliCommand {
     /// Re-replicate the spans of a node that is permanently down
     ///
     /// The other nodes create new replicas now instead of waiting for --cluster.repairAfter.
-    /// When `vtctl status` shows in_sync, run `vtctl remove NODE`.
+    /// When `vtctl status` shows in_sync or advises it, run `vtctl remove NODE`.
     ///
     /// During a network partition, fix the network instead. If several disks are lost, see
     /// `vtctl unsafe-force-recovery` and `vtctl discard-lost-spans`.
@@ -238,7 +239,8 @@ pub(crate) enum CliCommand {
     /// Discard the spans of which all replicas are lost
     ///
     /// While `vtctl status` shows lost_slots, results are partial, counts fail, and the cluster does not get in sync.
-    /// Afterwards, results without these spans count as complete. Spans on other nodes or in object storage stay.
+    /// The nodes first fetch the copies that any of them still has, so all must be running. Afterwards, results without
+    /// the other spans count as complete. Spans in object storage stay.
     ///
     /// Without --yes, only shows the share of traces that each partition loses, and which are safe in object storage.
     #[command(verbatim_doc_comment)]

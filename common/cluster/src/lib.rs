@@ -52,6 +52,7 @@ pub use placement::{
 pub use plan::drain::{DrainDoesNotFit, check_drain, check_drain_fits, drain_commands};
 pub use plan::hint_action::{HintAction, HintActionFn};
 pub use plan::history::pending_replica_changes;
+pub use plan::loss_recovery::plan_loss_recovery;
 pub use plan::peer_sync::plan_peer_sync;
 pub use plan::readers::{
     ReaderPlan, are_next_readers_outdated, are_next_readers_repairing, assign_stand_ins, initial_readers, plan_readers,
@@ -66,6 +67,7 @@ pub use plan::replication::{
 pub use plan::space::{OutageForecast, SpaceShortfall, forecast_outage};
 pub use plan::trace_reads::{plan_call_reads, plan_trace_reads};
 pub use slots::SlotSet;
+pub use state::awaited::AwaitedNodes;
 pub use state::backup_owner::{BackupOwner, BackupOwnerChange};
 pub use state::command::ClusterCommand;
 pub use state::downsampling::{
@@ -77,6 +79,7 @@ pub use state::event::{ClusterEvent, CommandOutcome};
 pub use state::feature_level::FeatureLevel;
 pub use state::flag_setting::FlagSetting;
 pub use state::lifecycle::{EffectiveSetting, LifecycleBlocker, LifecycleFlags, TieringSchedule};
+pub use state::loss_acceptance::LossAcceptance;
 pub use state::member::{ClusterMember, MemberState, NewMember, StaleMarker};
 pub use state::members_key::{MembersKey, MembersKeyState};
 pub use state::pending::{DiskLimit, MemberPendingChanges, PendingChange, PendingDiskLimit};

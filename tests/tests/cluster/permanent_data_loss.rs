@@ -2,8 +2,10 @@
 
 use super::node_join::fast_rebalancing_layout;
 use super::under_load;
-use serde_json::json;
+use serde_json::{Value, json};
 use tests::cluster::Cluster;
+use tests::documents::OperatorShell;
+use tests::load::Workload;
 
 #[test]
 fn lost_spans_are_reported_as_missing_until_the_loss_is_accepted() {
@@ -53,12 +55,89 @@ fn spans_written_after_the_only_replica_was_lost_are_kept() {
     load.run(0, &cluster.insert_urls()[0], 100);
     cluster.wait("other nodes store hints for the stopped node", || has_hints(&cluster));
     cluster.storage[1].start_again();
-    cluster.wait("the hints are delivered", || !has_hints(&cluster));
+    wait_for_loss(&cluster);
     cluster.admin_request("/cluster/repair", &json!({ "accept_loss": true }));
+    wait_for_counts(&cluster, &load);
+    load.check(&cluster.select[0]);
+}
+
+#[test]
+fn copies_on_former_owners_are_saved_before_they_are_reclaimed() {
+    let _turn = under_load::acquire_cluster_permit();
+    let layout = fast_rebalancing_layout().replication_factor(1);
+    let mut cluster = layout.clone().start();
+    let load = under_load::load(47);
+    under_load::preload(&cluster, &load, 100);
+    for node in &cluster.storage {
+        assert_eq!(node.post("/internal/force_flush", "text/plain", b"").0, 200);
+    }
+    cluster.join(&layout);
+    cluster.wait("the new node has its share", || {
+        cluster.storage[3].get("/cluster/in_sync").0 == 200
+    });
+    cluster.storage[3].kill();
+    cluster.storage[3].wipe_disk();
+    cluster.storage[3].start_again();
+    wait_for_loss(&cluster);
+
+    // Both requests outlive the process of a former owner, which is down when the second one arrives.
+    cluster.admin_request("/cluster/transfers/reclaim", &Value::Null);
+    cluster.admin_request("/cluster/transfers/pause", &Value::Null);
+    cluster.storage[1].kill();
+    let accept = json!({ "accept_loss": true }).to_string();
+    cluster.wait("the acceptance is requested", || {
+        let (status, _) = cluster.storage[0].admin_request("/cluster/repair", "application/json", accept.as_bytes());
+        status == 200
+    });
+    cluster.storage[1].start_again();
+    let reclaimable_bytes = || cluster.storage[1].metric("vt_storage_reclaimable_bytes");
+    cluster.wait("the copies are still there", || reclaimable_bytes() > Some(0.0));
+    cluster.admin_request("/cluster/transfers/resume", &Value::Null);
+
+    wait_for_counts(&cluster, &load);
+    cluster.wait("the space is reclaimed", || reclaimable_bytes() == Some(0.0));
+    load.check(&cluster.select[0]);
+}
+
+#[test]
+fn dead_node_with_the_only_replica_is_removed_by_following_the_status() {
+    let _turn = under_load::acquire_cluster_permit();
+    let mut cluster = fast_rebalancing_layout().replication_factor(1).start();
+    under_load::preload(&cluster, &under_load::load(48), 20);
+    cluster.storage.remove(2).kill();
+    // Until the node is replaced, its share of these exists only as hints.
+    let load = under_load::load(49);
+    load.run(0, &cluster.insert_urls()[0], 20);
+
+    let operator = OperatorShell::for_node(cluster.storage[0].http_addr());
+    let mut followed: Vec<String> = Vec::new();
+    cluster.wait("the cluster is in sync", || {
+        let status = cluster.status("/cluster/status");
+        let reasons = status["reasons"].to_string();
+        let advice = reasons.split('`').find(|part| part.starts_with("vtctl "));
+        if let Some(command) = advice.filter(|command| !followed.iter().any(|earlier| earlier == command)) {
+            operator.run(&format!("{command} --yes --addr \"$NODE\""));
+            followed.push(command.to_owned());
+        }
+        status["in_sync"] == true
+    });
+    let subcommands: Vec<_> = followed.iter().filter_map(|line| line.split(' ').nth(1)).collect();
+    assert_eq!(subcommands, ["repair", "remove", "discard-lost-spans"]);
+    cluster.wait_in_sync();
+    wait_for_counts(&cluster, &load);
+    load.check(&cluster.select[0]);
+}
+
+fn wait_for_loss(cluster: &Cluster) {
+    cluster.wait("the loss is detected", || {
+        cluster.status("/cluster/status")["lost_slots"].as_u64() > Some(0)
+    });
+}
+
+fn wait_for_counts(cluster: &Cluster, load: &Workload) {
     cluster.wait("queries treat the remaining spans as complete", || {
         cluster.select[0].get(&load.count_path("stats_query")).0 == 200
     });
-    load.check(&cluster.select[0]);
 }
 
 /// True if the first or the third node holds hints for another node.

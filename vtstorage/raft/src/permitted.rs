@@ -26,6 +26,8 @@ pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> 
         | ClusterCommand::BeginTransfer { .. }
         | ClusterCommand::CompleteTransfer { .. }
         | ClusterCommand::NextEpoch { .. }
+        | ClusterCommand::ReportCopiesFetched { .. }
+        | ClusterCommand::ReportReclaimed { .. }
         // A select node sends these through any storage node.
         | ClusterCommand::AcquireRemoteWriteLease(_)
         | ClusterCommand::Erase(_)
@@ -55,6 +57,8 @@ pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> 
         | ClusterCommand::PauseTransfers { .. }
         | ClusterCommand::SetTransferRate { .. }
         | ClusterCommand::KeepHistory { .. }
+        | ClusterCommand::RequestReclaim
+        | ClusterCommand::RequestLossAcceptance
         | ClusterCommand::AcceptLoss => true,
         // Insert and select nodes report a slow node. The leader decides how to handle it.
         ClusterCommand::Slowness { change, .. } => matches!(change, SlownessChange::Report(_)),

@@ -32,8 +32,34 @@ pub(super) fn describe_removal(state: &ClusterState, node: NodeId, leaves_immedi
     }
 }
 
+/// Describes the `commands` that remove a dead node with the last replica of some spans.
+pub(super) fn describe_lossy_removal(state: &ClusterState, node: NodeId, commands: &[ClusterCommand]) -> String {
+    let mut next = state.clone();
+    for command in commands {
+        // The request itself reports a rejection.
+        drop(next.apply(command));
+    }
+    let mut effect = format!(
+        "{} is unreachable, and no running node has a replica of some of its spans. If it can be started, do that \
+         instead. It will be permanently removed from the cluster.",
+        node_addr(state, node)
+    );
+    if let Some(days) = loss_per_day(&next, |entry| entry.replicas.is_empty()) {
+        effect.push_str(&format!(" These spans will then count as lost:{days}"));
+    }
+    effect
+}
+
 /// Describes replacing a node that is down with other nodes.
 pub(super) fn describe_replacement(state: &ClusterState, node: NodeId) -> String {
+    let mut entries = state.placement.slots.iter().flatten();
+    if entries.any(|entry| entry.replicas == [node]) {
+        return format!(
+            "The cluster will no longer wait for {}: the other nodes will take over its slots. Spans of which it has \
+             the only replica stay unreadable until it returns or is removed.",
+            node_addr(state, node)
+        );
+    }
     format!(
         "The cluster will no longer wait for {}: the other nodes will create new replicas of its spans immediately, \
          instead of after --cluster.repairAfter.",
@@ -45,7 +71,7 @@ pub(super) fn describe_replacement(state: &ClusterState, node: NodeId) -> String
 pub(super) fn describe_accepted_loss(state: &ClusterState) -> String {
     match loss_per_day(state, |entry| entry.replicas.is_empty()) {
         Some(days) => format!(
-            "Spans with no remaining replica will be permanently discarded, and results without them will count as \
+            "Spans of which no node has a copy will be permanently discarded, and results without them will count as \
              complete:{days}"
         ),
         None => "No spans are lost as far as the cluster knows: this changes nothing.".to_owned(),

@@ -16,6 +16,7 @@
 
 mod capacity;
 mod confirmation;
+mod dead_nodes;
 mod disk_pressure;
 mod effect;
 mod fault;
@@ -32,7 +33,6 @@ mod planned_stop;
 mod progress;
 mod ready;
 mod rebalancing;
-mod reclaim;
 mod replication_report;
 mod settings;
 mod slow_nodes;

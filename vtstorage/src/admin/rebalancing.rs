@@ -2,11 +2,11 @@
 //! these requests; the leader executes them.
 
 use super::capacity::describe_waiting_replacement;
+use super::dead_nodes::{has_last_replica, removal_commands};
 use super::membership_effects::{
-    describe_accepted_loss, describe_discarded_hints, describe_drain, describe_forced_recovery, describe_removal,
-    describe_replacement,
+    describe_accepted_loss, describe_discarded_hints, describe_drain, describe_forced_recovery, describe_lossy_removal,
+    describe_removal, describe_replacement,
 };
-use super::reclaim;
 use super::replication_report::{node_addr, replication_summary};
 use super::state::{AdminApiState, respond_with_state};
 use super::zone_risks::drained_zone_warning;
@@ -29,6 +29,7 @@ use common_server::api::membership::{
 };
 use common_server::audit::AuditContext;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use utoipa::OpenApi;
 use vtstorage_raft::ProposeError;
@@ -46,7 +47,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
     resume,
     keep_history,
     move_history,
-    reclaim::reclaim,
+    reclaim,
     join,
     drain,
     remove,
@@ -62,7 +63,7 @@ pub(super) fn rebalancing_router() -> Router<AdminApiState> {
         .route("/cluster/transfers/resume", post(resume))
         .route("/cluster/transfers/keep_history", post(keep_history))
         .route("/cluster/transfers/move_history", post(move_history))
-        .route("/cluster/transfers/reclaim", post(reclaim::reclaim))
+        .route("/cluster/transfers/reclaim", post(reclaim))
         .route("/cluster/join", post(join))
         .route("/cluster/drain", post(drain))
         .route("/cluster/remove", post(remove))
@@ -189,6 +190,25 @@ async fn move_history(State(api): State<AdminApiState>) -> Response {
     execute(&api, ClusterCommand::KeepHistory { keep: false }).await
 }
 
+/// Frees the disk space of spans that have moved to other nodes.
+///
+/// Each storage node rewrites its blocks in the background, until rebalancing has ended.
+#[utoipa::path(
+    post,
+    path = "/cluster/transfers/reclaim",
+    operation_id = "reclaim_moved_spans",
+    tag = "membership",
+    responses(
+        (status = 200, description = "The change was committed", body = CommittedCommandResponse),
+        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
+async fn reclaim(State(api): State<AdminApiState>) -> Response {
+    let note = "The nodes free the space in the background. See reclaimable_bytes in `vtctl transfers`.";
+    execute_all(&api, vec![ClusterCommand::RequestReclaim], Some(note.to_owned())).await
+}
+
 type JsonRequest<T> = Result<Json<T>, JsonRejection>;
 
 fn find_member(selector: &NodeSelector, state: &ClusterState) -> Option<NodeId> {
@@ -203,7 +223,7 @@ fn resolve_member(
     api: &AdminApiState,
     audit: &AuditContext,
     request: JsonRequest<NodeSelector>,
-) -> Result<(NodeId, std::sync::Arc<ClusterState>), Box<Response>> {
+) -> Result<(NodeId, Arc<ClusterState>), Box<Response>> {
     let Json(selector) =
         request.map_err(|rejection| Box::new(error_response(StatusCode::BAD_REQUEST, rejection.body_text())))?;
     let no_cluster = || {
@@ -389,7 +409,8 @@ async fn plan_drain(api: &AdminApiState, nodes: &[NodeId]) -> Result<Vec<Cluster
 
 /// Removes a node.
 ///
-/// A node that still holds data is drained first, and leaves when that is done.
+/// A node that still holds data is drained first, and leaves when that is done. If it was declared down and has the only
+/// replica of some spans, it leaves at once, and these count as lost.
 #[utoipa::path(
     post,
     path = "/cluster/remove",
@@ -414,19 +435,32 @@ async fn remove(
         Ok(found) => found,
         Err(response) => return *response,
     };
+    let check_hint = "`vtctl members` shows whether the node is still a member";
+    let live = match api.cluster.wait_for_live_nodes().await {
+        Ok(live) => live,
+        Err(error) => return propose_error_response(error, check_hint),
+    };
+    // The list is empty while it is unknown.
+    let is_unreachable = |node: NodeId| !live.is_empty() && !live.contains(&node);
+    if has_last_replica(&state, node, is_unreachable)
+        && let Some(state) = state_without_owner(&api, node).await
+    {
+        return remove_with_loss(&api, &state, node, dry_run).await;
+    }
     let is_active = state
         .member(node)
         .is_some_and(|member| member.state == MemberState::Active);
-    let leaves_immediately = !is_active && !state.placement.references(node);
+    let may_have_copies = !is_unreachable(node) && !state.placement.slots_with_loss().is_empty();
+    let leaves_immediately = !is_active && !state.placement.references(node) && !may_have_copies;
     if dry_run {
         let mut effect = describe_removal(&state, node, leaves_immediately);
-        if leaves_immediately || !api.cluster.live_nodes().contains(&node) {
+        if leaves_immediately || !live.contains(&node) {
             effect.extend(describe_discarded_hints(&state, node));
         }
         return checked_dry_run_response(&api, &[node], effect).await;
     }
     if let Err(error) = api.cluster.abandon_hints(node, leaves_immediately).await {
-        return propose_error_response(error, "`vtctl members` shows whether the node is still a member");
+        return propose_error_response(error, check_hint);
     }
     if leaves_immediately {
         execute(&api, ClusterCommand::Remove { node }).await
@@ -437,6 +471,28 @@ async fn remove(
         );
         start_drain(&api, &[node], Some(note)).await
     }
+}
+
+/// Waits briefly for a state in which the leader has given the node's slots to others, if there are enough of them.
+async fn state_without_owner(api: &AdminApiState, node: NodeId) -> Option<Arc<ClusterState>> {
+    let owns_nothing = |state: &ClusterState| state.placement.owned_slots(node).is_empty();
+    let mut states = api.cluster.states();
+    let replaced = states.wait_for(|state| state.as_deref().is_some_and(owns_nothing));
+    let state = tokio::time::timeout(CATCH_UP_TIMEOUT, replaced).await.ok()?.ok()?;
+    state.clone()
+}
+
+/// Removes a dead node that can never be drained.
+async fn remove_with_loss(api: &AdminApiState, state: &ClusterState, node: NodeId, dry_run: bool) -> Response {
+    let commands = removal_commands(state, node, api.cluster.last_day());
+    if dry_run {
+        return effect_response(describe_lossy_removal(state, node, &commands));
+    }
+    let note = format!(
+        "{} has left the cluster. `vtctl status` shows the next step",
+        node_addr(state, node)
+    );
+    execute_all(api, commands, Some(note)).await
 }
 
 /// Replaces a node that is down, accepts the loss of spans, or starts a forced recovery.
@@ -486,12 +542,21 @@ async fn repair(
         (None, true, false) if repair.dry_run => respond_with_state(&api, |state| AdminEffectResponse {
             effect: describe_accepted_loss(state),
         }),
-        (None, true, false) => execute(&api, ClusterCommand::AcceptLoss).await,
+        (None, true, false) => accept_loss(&api).await,
         _ => error_response(
             StatusCode::BAD_REQUEST,
             "specify one of \"node\", \"accept_loss\": true and \"majority\": true",
         ),
     }
+}
+
+async fn accept_loss(api: &AdminApiState) -> Response {
+    let state = api.cluster.state();
+    let has_loss = state.is_some_and(|state| !state.placement.slots_with_loss().is_empty());
+    let note = "The nodes first fetch the copies that are left of these spans. The loss is accepted when `vtctl status` \
+                shows no lost_slots.";
+    let commands = vec![ClusterCommand::RequestLossAcceptance];
+    execute_all(api, commands, has_loss.then(|| note.to_owned())).await
 }
 
 /// Replaces a node that is down with other nodes. If `effect` is given, only responds with it.
@@ -541,7 +606,11 @@ async fn force_recovery(api: &AdminApiState, dry_run: bool) -> Response {
 }
 
 async fn execute(api: &AdminApiState, command: ClusterCommand) -> Response {
-    let committed = commit_all(api, vec![command], None).await;
+    execute_all(api, vec![command], None).await
+}
+
+async fn execute_all(api: &AdminApiState, commands: Vec<ClusterCommand>, note: Option<String>) -> Response {
+    let committed = commit_all(api, commands, note).await;
     committed.unwrap_or_else(|rejection| error_response(StatusCode::CONFLICT, rejection))
 }
 
@@ -593,7 +662,8 @@ fn check_hint_for(command: &ClusterCommand) -> &'static str {
         }
         ClusterCommand::PauseTransfers { .. } => "`vtctl transfers` shows whether they are paused",
         ClusterCommand::KeepHistory { .. } => "`vtctl transfers` shows the setting as keeps_history",
-        ClusterCommand::AcceptLoss => "Retry the request: it does nothing if there is no loss to accept",
+        ClusterCommand::RequestLossAcceptance => "Retry the request: it does nothing if there is no loss to accept",
+        ClusterCommand::RequestReclaim => "Retry the request",
         _ => "`vtctl members` shows whether the change was applied",
     }
 }

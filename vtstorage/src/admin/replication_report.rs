@@ -1,6 +1,7 @@
 //! Reports the replication status with the same fields and messages in `/cluster/in_sync`, `/cluster/status` and
 //! `/cluster/transfers`.
 
+use super::dead_nodes::has_last_replica;
 use common_cluster::{
     ClusterMember, ClusterState, HeartbeatReports, MemberState, NodeId, ReplicationStatus, TieringReport,
     are_next_readers_repairing,
@@ -53,16 +54,12 @@ fn out_of_sync_reasons(state: &ClusterState, replication: Option<&ReplicationSta
         .map(|node| missing_node_reason(state, replication, *node));
     let stuck = stuck_drain_reason(state).or_else(|| drain_without_space_reason(state));
     let counted = [
-        (
-            replication.lost.len(),
-            "slots have spans with no remaining replica (waiting does not recover them: `vtctl discard-lost-spans` \
-             shows the loss per day, and accepts it)",
-        ),
         (replication.to_copy, "slot replicas need to be created"),
         (replication.to_move, "slot replicas need to be moved"),
     ];
     let counted = counted.into_iter().filter(|(count, _)| *count > 0);
-    let paused = state.transfers.paused && replication.misplaced_count() > 0;
+    let has_work = replication.misplaced_count() > 0 || state.transfers.loss_acceptance.is_some();
+    let paused = state.transfers.paused && has_work;
     let awaits_readers = state.readers.next.is_some() && replication.to_move > 0 && !are_next_readers_repairing(state);
     let corrupt = replication.to_repair.iter().map(|(node, parts)| {
         let addr = node_addr(state, *node);
@@ -73,6 +70,7 @@ fn out_of_sync_reasons(state: &ClusterState, replication: Option<&ReplicationSta
     });
     missing
         .chain(corrupt)
+        .chain(loss_reasons(state, replication))
         .chain(counted.map(|(count, description)| format!("{count} {description}")))
         .chain(paused.then(|| "transfers are paused (resume them with `vtctl transfers resume`)".to_owned()))
         .chain(
@@ -81,6 +79,34 @@ fn out_of_sync_reasons(state: &ClusterState, replication: Option<&ReplicationSta
         )
         .chain(stuck)
         .collect()
+}
+
+/// Reports lost spans, and the members without replicas that the acceptance of the loss needs. Any other member that
+/// holds it up has a reason of its own.
+fn loss_reasons(state: &ClusterState, replication: &ReplicationStatus) -> Vec<String> {
+    let slots = replication.lost.len();
+    if slots == 0 {
+        return Vec::new();
+    }
+    if state.transfers.loss_acceptance.is_none() {
+        return vec![format!(
+            "{slots} slots have spans with no remaining replica (waiting does not recover them: `vtctl \
+             discard-lost-spans` shows the loss per day, saves the copies that other nodes still have, and accepts the rest)"
+        )];
+    }
+    let mut reasons = vec![format!(
+        "the nodes are fetching the copies that are left of lost spans in {slots} slots, for which all members must be \
+         running. The loss is accepted afterwards"
+    )];
+    let is_leaving = |member: &&ClusterMember| !member.is_active() && !state.placement.references(member.id);
+    for member in state.members.values().filter(is_leaving) {
+        let addr = &member.addr;
+        reasons.push(format!(
+            "{addr} may have copies of lost spans: start it if it is down (if it is permanently lost, run `vtctl remove \
+             {addr}`)"
+        ));
+    }
+    reasons
 }
 
 /// Explains why draining is stuck, if too few nodes remain to take over the replicas.
@@ -134,17 +160,21 @@ fn missing_node_reason(state: &ClusterState, replication: &ReplicationStatus, no
     if let Some(former_addr) = pre_restore_addr(&addr) {
         return format!(
             "node {node}, which was {former_addr} in the backup, has not joined since the restore: restore it too (if \
-             that is impossible, `vtctl repair {node}` recreates its replicas on other nodes)"
+             that is impossible, {})",
+            dead_node_advice(state, replication, node, &node.to_string())
         );
     }
     if replication.hung.contains(&node) {
         return format!("the disk of {addr} is not responding: check the disk, or the server of a network volume");
     }
     match (replication.unreachable.contains(&node), is_stopped) {
-        (true, true) => format!("{addr} was stopped: start it again"),
+        (true, true) => format!(
+            "{addr} was stopped: start it again (if it is permanently lost, {})",
+            dead_node_advice(state, replication, node, &addr)
+        ),
         (true, false) => format!(
-            "{addr} is unreachable: start it, or fix the network connection to it (if it is permanently lost, `vtctl \
-             repair {addr}` recreates its replicas on other nodes)"
+            "{addr} is unreachable: start it, or fix the network connection to it (if it is permanently lost, {})",
+            dead_node_advice(state, replication, node, &addr)
         ),
         (false, true) => format!("{addr} is shutting down"),
         (false, false) if member.is_some_and(|member| member.slowness.active_bypass().is_some()) => {
@@ -154,6 +184,15 @@ fn missing_node_reason(state: &ClusterState, replication: &ReplicationStatus, no
             "{addr} is running, but has not yet received all the writes that it missed{}",
             unreachable_hint_holders(state, replication, node)
         ),
+    }
+}
+
+/// Returns the next step in replacing a node that will not return. `name` identifies it in a command.
+fn dead_node_advice(state: &ClusterState, replication: &ReplicationStatus, node: NodeId, name: &str) -> String {
+    if has_last_replica(state, node, |other| replication.unreachable.contains(&other)) {
+        format!("`vtctl remove {name}` gives up the spans of which it has the last replica")
+    } else {
+        format!("`vtctl repair {name}` replaces it with other nodes")
     }
 }
 
@@ -382,7 +421,7 @@ mod tests {
             |state: &ClusterState, replication: &ReplicationStatus| missing_node_reason(state, replication, NodeId(2));
         assert!(reason(&state, &replication).starts_with("n2:1 is unreachable: start it"));
         state.members.get_mut(&NodeId(2)).unwrap().stopped = true;
-        assert_eq!(reason(&state, &replication), "n2:1 was stopped: start it again");
+        assert!(reason(&state, &replication).starts_with("n2:1 was stopped: start it again"));
         (replication.unreachable, replication.hung) = ([].into(), [NodeId(2)].into());
         assert!(reason(&state, &replication).starts_with("the disk of n2:1 is not responding"));
     }

@@ -4,7 +4,7 @@
 //! A node drops spans only after it has applied the state that moves them. So a view of the store is complete if the
 //! node holds the extent both before and after the view is taken.
 
-use common_cluster::{Extent, NodeQuery, PullItem, PullItemStream};
+use common_cluster::{ClusterState, NodeQuery, PullItem, PullItemStream, SpanPullRequest};
 use common_plan::contract::{QueryError, WriteError};
 use futures::StreamExt as _;
 use std::sync::Arc;
@@ -32,10 +32,12 @@ pub(super) fn check_extent_held(cluster: &ClusterNode, query: &NodeQuery) -> Res
 /// response is sent, and a repair would take what is left of dropped spans for all of them.
 pub(super) fn fail_pull_unless_held(
     cluster: Arc<ClusterNode>,
-    extent: Extent,
+    pull: SpanPullRequest,
     items: PullItemStream,
 ) -> PullItemStream {
-    let is_held = move || cluster.state().is_some_and(|state| state.holds(cluster.id(), &extent));
+    let node = cluster.id();
+    let retains = move |state: &ClusterState| state.retains(node, &pull.extent, pull.version);
+    let is_held = move || cluster.state().as_deref().is_some_and(&retains);
     let check = move |item| match item {
         Ok(PullItem::Step(_) | PullItem::End(_)) if !is_held() => Err(WriteError::Unavailable(
             "this node is no longer a replica of the requested data".to_owned(),

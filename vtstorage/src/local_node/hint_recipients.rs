@@ -1,12 +1,11 @@
-//! Routes a hint to its target node or, for slots whose data under the hint's epoch is lost, to the current owners of
-//! these slots.
+//! Routes a hint to its target node or, for slots whose spans count as lost, to their current owners.
 //!
 //! The target may no longer be a member, or all disks that should have had these spans may be lost. Later writes then
 //! exist only as hints on their holders, and are stored like new writes.
 
 use crate::hints::{HintRecipient, HintRecipientLookup};
 use crate::transfer::PeerLookup;
-use common_cluster::{ClusterState, NodeId, PeerNode, ReplicaWrite, Slot, SlotSet};
+use common_cluster::{ClusterState, NodeId, PeerNode, ReplicaWrite, SlotSet};
 use common_macros::boxed_async;
 use common_plan::contract::WriteError;
 use std::collections::BTreeMap;
@@ -23,6 +22,7 @@ pub fn hint_recipient_lookup(route: PeerLookup, cluster: Arc<ClusterNode>) -> Hi
         let is_member = cluster.state()?.member(id).is_some();
         let node = if is_member { Some(route(id)?) } else { None };
         Some(Arc::new(RedirectingHintRecipient {
+            target: id,
             node,
             route: route.clone(),
             cluster: cluster.clone(),
@@ -31,6 +31,7 @@ pub fn hint_recipient_lookup(route: PeerLookup, cluster: Arc<ClusterNode>) -> Hi
 }
 
 struct RedirectingHintRecipient {
+    target: NodeId,
     /// `None` if the target is no longer a member.
     node: Option<Arc<dyn PeerNode>>,
     route: PeerLookup,
@@ -41,14 +42,15 @@ struct RedirectingHintRecipient {
 impl HintRecipient for RedirectingHintRecipient {
     async fn deliver(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         let state = self.cluster.state().ok_or_else(not_a_member_error)?;
-        let is_lost = |slot: &Slot| state.placement.is_lost(*slot, write.epoch);
-        let (lost, intact): (Vec<Slot>, Vec<Slot>) = write.slots().partition(is_lost);
-        let intact: SlotSet = intact.into_iter().collect();
-        if let Some(node) = self.node.as_ref().filter(|_| !intact.is_empty()) {
+        let holder = self.cluster.id();
+        let orphaned = state.orphaned_slots(holder, self.target, &write);
+        let intact: SlotSet = write.slots().filter(|slot| !orphaned.contains(*slot)).collect();
+        let is_awaited = !intact.is_empty() && state.awaits_hints(holder, self.target);
+        if let Some(node) = self.node.as_ref().filter(|_| is_awaited) {
             node.deliver_hint(write_for_slots(&write, &intact, &state).await?)
                 .await?;
         }
-        for (owner, slots) in slots_by_current_owner(&state, lost) {
+        for (owner, slots) in slots_by_current_owner(&state, &orphaned) {
             let node = (self.route)(owner).ok_or_else(not_a_member_error)?;
             let epoch = state.epoch;
             let write = write_for_slots(&write, &slots, &state).await?;
@@ -76,10 +78,10 @@ fn not_a_member_error() -> WriteError {
     WriteError::Unavailable("no such member".to_owned())
 }
 
-/// Groups the `lost` slots by their current owners.
-fn slots_by_current_owner(state: &ClusterState, lost: Vec<Slot>) -> BTreeMap<NodeId, SlotSet> {
+/// Groups slots by their current owners.
+fn slots_by_current_owner(state: &ClusterState, slots: &SlotSet) -> BTreeMap<NodeId, SlotSet> {
     let mut slots_by_owner: BTreeMap<NodeId, SlotSet> = BTreeMap::new();
-    for slot in lost {
+    for slot in slots.iter() {
         for owner in state.placement.owners(slot) {
             slots_by_owner.entry(*owner).or_default().insert(slot);
         }

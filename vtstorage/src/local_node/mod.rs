@@ -250,7 +250,7 @@ impl LocalNode {
         }
         let state = self.state()?;
         self.on_state_applied(&state);
-        if !self.cluster.is_up_to_date_member() || !state.holds(self.cluster.id(), &pull.extent) {
+        if !self.cluster.is_up_to_date_member() || !state.retains(self.cluster.id(), &pull.extent, pull.version) {
             return unavailable("this node is out of sync, or is not a replica of the requested data");
         }
         let last_epoch = pull.extent.ranges.iter().map(|range| range.epochs.1).max();
@@ -424,9 +424,8 @@ impl PeerNode for LocalNode {
 
     async fn pull(&self, pull: SpanPullRequest) -> Result<PullItemStream, WriteError> {
         self.check_can_serve_pull(&pull).await?;
-        let extent = pull.extent.clone();
-        let items = serve_pull(self.replicas.clone(), pull)?;
-        Ok(fail_pull_unless_held(self.cluster.clone(), extent, items))
+        let items = serve_pull(self.replicas.clone(), pull.clone())?;
+        Ok(fail_pull_unless_held(self.cluster.clone(), pull, items))
     }
 
     async fn tenant_usage(&self, tenants: Vec<TenantId>) -> Result<NodeTenantUsage, WriteError> {
@@ -436,11 +435,6 @@ impl PeerNode for LocalNode {
         let tenants = self.replicas.usage_by_tenant(tenants).await?;
         let is_settled = was_settled && is_settled();
         Ok(NodeTenantUsage { tenants, is_settled })
-    }
-
-    async fn reclaim_moved_spans(&self) -> Result<(), WriteError> {
-        self.gc_progress.request_reclaim();
-        Ok(())
     }
 }
 

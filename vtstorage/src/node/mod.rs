@@ -400,7 +400,8 @@ impl NodeComponents {
         Ok(Self {
             transfers: transfers
                 .with_wal_repair(engine.clone())
-                .with_event_forwarding(engine.clone()),
+                .with_event_forwarding(engine.clone())
+                .with_loss_recovery(hints.clone()),
             metadata,
             services,
             delivery: HintDelivery::start(

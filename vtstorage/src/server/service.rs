@@ -365,11 +365,6 @@ impl Storage for StorageService {
         Ok(Response::new(tenant_usage_to_proto(&usage)))
     }
 
-    async fn reclaim(&self, _: Request<proto::ReclaimRequest>) -> Result<Response<Done>, Status> {
-        self.node.reclaim_moved_spans().await.map_err(write_status)?;
-        Ok(Response::new(Done {}))
-    }
-
     async fn confirm_no_hints(
         &self,
         request: Request<ConfirmNoHintsRequest>,

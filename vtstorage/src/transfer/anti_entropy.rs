@@ -9,7 +9,7 @@ use common_cluster::{
     TransferStep, differing_slots, plan_peer_sync,
 };
 use common_model::date::Date;
-use common_model::time::TimeRange;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::WriteError;
 use std::mem::discriminant;
 use std::ops::RangeInclusive;
@@ -69,6 +69,29 @@ pub(super) struct ReplicaSync<'a> {
 }
 
 impl ReplicaSync<'_> {
+    /// Compares each partition of which the source has spans, and returns the parts that differ.
+    pub(super) async fn differing_partitions(&self, extent: &Extent) -> Result<Vec<(Date, Extent)>, TransferError> {
+        let mut partitions = Vec::new();
+        for entry in self.state.split_by_entry(extent) {
+            let mut remaining = Some(compared_range(self.state));
+            while let Some(range) = remaining {
+                let theirs = self.source_digests(DigestKind::Partition, &entry, range).await?;
+                remaining = range.after(theirs.end);
+                let day = theirs.end.day();
+                if theirs.digests.is_empty() || self.state.tiering.days.contains_key(&day) {
+                    continue;
+                }
+                let replicas = &self.context.replicas;
+                let ours = replicas.comparison_digests(DigestKind::Partition, entry.clone(), day.time_range());
+                let differing = entry.within(&differing_slots(&theirs.digests, &ours.await?.digests));
+                if !differing.is_empty() {
+                    partitions.push((day, differing));
+                }
+            }
+        }
+        Ok(partitions)
+    }
+
     /// Stores the source's spans that this node lacks, and returns their number. `starts` must be within one day.
     pub(super) async fn fetch_missing(&self, extent: &Extent, starts: TimeRange) -> Result<u64, TransferError> {
         self.context.replicas.apply_state(self.state);
@@ -104,7 +127,7 @@ impl ReplicaSync<'_> {
         Ok(spans)
     }
 
-    pub(super) async fn source_digests(
+    async fn source_digests(
         &self,
         kind: DigestKind,
         extent: &Extent,
@@ -166,10 +189,17 @@ impl ReplicaSync<'_> {
             let last_erasure = state.erasures.0.last().map(|erasure| erasure.number);
             (stage, state.tiering.days.contains_key(&day), last_erasure)
         };
-        if lifecycle(&current) == lifecycle(self.state) && current.holds(self.context.cluster.id(), extent) {
+        let is_retained = current.retains(self.context.cluster.id(), extent, self.state.version);
+        if lifecycle(&current) == lifecycle(self.state) && is_retained {
             Ok(())
         } else {
             Err(TransferError::StateChanged)
         }
     }
+}
+
+/// Leaves out the trash, and the partitions that tiering has taken over, which compares them itself.
+pub(super) fn compared_range(state: &ClusterState) -> TimeRange {
+    let first_day = state.first_day_visible_to_any().max(state.downsampling.tiered_before);
+    TimeRange::new(first_day.start(), UnixNanos::MAX)
 }

@@ -1,7 +1,7 @@
 //! Decides from the cluster state which stored slots a node may drop.
 
 use common_cluster::{
-    ClusterState, Extent, ExtentRange, HeartbeatReports, NodeId, Slot, SlotSet, pending_replica_changes,
+    ClusterState, Extent, ExtentRange, HeartbeatReports, NodeId, PlacementEntry, Slot, SlotSet, pending_replica_changes,
 };
 use common_model::ids::Epoch;
 use std::collections::BTreeSet;
@@ -25,13 +25,10 @@ pub(super) fn garbage_extent(state: &ClusterState, node: NodeId, stored: &BTreeS
 pub(super) fn foreign_slots(state: &ClusterState, node: NodeId, epoch: Epoch) -> SlotSet {
     let is_foreign = |slot: &Slot| {
         let replicas = state.placement.replicas(*slot, epoch);
-        // Spans that count as lost may be here after all, if the disk was only missing temporarily. They are read again
-        // once the loss is accepted, provided that no other node owns the slot.
-        let may_be_recovered = replicas.is_empty() && state.placement.owners(*slot) == [node];
         // The next transfer resumes from the partial copy that a canceled one has left.
         let awaits_transfer =
             !replicas.is_empty() && state.placement.owners(*slot).contains(&node) && is_moving(state, *slot, node);
-        !replicas.contains(&node) && !may_be_recovered && !awaits_transfer
+        !replicas.contains(&node) && !awaits_transfer
     };
     let foreign: SlotSet = (0..state.settings.slots).map(Slot).filter(is_foreign).collect();
     // A node that returns gets these slots back, and their transfers then keep the spans that it still has.
@@ -44,6 +41,15 @@ pub(super) fn foreign_slots(state: &ClusterState, node: NodeId, epoch: Epoch) ->
         first <= epoch && epoch <= last
     });
     incoming.fold(foreign, |remaining, transfer| remaining.without(&transfer.spec.slots))
+}
+
+/// Returns the slots with spans of which no `live` node is a replica. A foreign row of these may be the last copy.
+pub(super) fn endangered_slots(state: &ClusterState, live: &[NodeId]) -> SlotSet {
+    let is_endangered = |entry: &PlacementEntry| !entry.replicas.iter().any(|node| live.contains(node));
+    let slots = (0..state.settings.slots).map(Slot);
+    slots
+        .filter(|slot| state.placement.history(*slot).iter().any(is_endangered))
+        .collect()
 }
 
 /// True if any spans that the node holds, or is to hold, still have to be transferred.
@@ -65,7 +71,7 @@ fn is_moving(state: &ClusterState, slot: Slot, node: NodeId) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common_cluster::{PlacementEntry, SlotTransfer, TransferSpec};
+    use common_cluster::{SlotTransfer, TransferSpec};
     use common_model::date::Date;
     use vtstorage_raft::testing::state_with_members;
 
@@ -107,12 +113,13 @@ mod tests {
     }
 
     #[test]
-    fn sole_owner_keeps_spans_that_count_as_lost() {
+    fn slots_without_a_live_replica_are_endangered() {
         let mut state = state();
         state.placement.slots[1] = vec![entry(0, &[]), entry(3, &[X])];
-        state.placement.slots[2] = vec![entry(0, &[]), entry(3, &[X, Y])];
-        let stored = [2].map(Epoch).into();
-        assert_eq!(slots(&garbage_extent(&state, X, &stored)), [(2, vec![0, 2])]);
+        state.placement.slots[2] = vec![entry(0, &[X, Y])];
+        let endangered = |live: &[NodeId]| endangered_slots(&state, live).iter().collect::<Vec<_>>();
+        assert_eq!(endangered(&[X, Y]), [Slot(1)]);
+        assert_eq!(endangered(&[X]), [Slot(0), Slot(1)]);
     }
 
     #[test]

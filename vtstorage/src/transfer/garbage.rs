@@ -9,11 +9,11 @@
 
 use super::context::{POLL_INTERVAL, TransferContext};
 use super::error::TransferError;
-use super::foreign_slots::{garbage_extent, has_pending_transfers};
+use super::foreign_slots::{endangered_slots, garbage_extent, has_pending_transfers};
 use super::gc_progress::ReplicaGcProgress;
 use crate::job::BackgroundJob;
 use common_base::backoff::Backoff;
-use common_cluster::{ClusterState, Extent, NodeId};
+use common_cluster::{ClusterCommand, ClusterState, Extent, NodeId, SlotSet};
 use common_model::ids::Epoch;
 use std::future::pending;
 use std::sync::Arc;
@@ -43,6 +43,8 @@ struct GcPass {
     next: Option<DiscardCursor>,
     /// The first step that skipped a partition, and why.
     first_failure: Option<(DiscardCursor, StorageError)>,
+    /// The foreign slots that a step has left in place, because they had no live replica.
+    spared_slots: SlotSet,
     dropped_spans: u64,
     needs_reclaim: bool,
 }
@@ -56,6 +58,7 @@ impl GcPass {
             is_counted: false,
             next: None,
             first_failure: None,
+            spared_slots: SlotSet::new(),
             dropped_spans: 0,
             needs_reclaim: false,
         }
@@ -81,7 +84,12 @@ impl GcPass {
         (state.sealed != earlier.sealed).then_some(Epoch(earlier.sealed.0 + 1))
     }
 
-    /// Returns what the node may drop according to `state`.
+    /// True if some of the spared slots have a live replica again.
+    fn has_spared_needlessly(&self, state: &ClusterState, live: &[NodeId]) -> bool {
+        !self.spared_slots.is_empty() && !self.spared_slots.without(&endangered_slots(state, live)).is_empty()
+    }
+
+    /// Returns the foreign slots according to `state`.
     fn extent(&self, context: &TransferContext, state: &ClusterState) -> Extent {
         let node = context.cluster.id();
         let mut epochs = context.replicas.epochs().split_off(&self.first_epoch);
@@ -143,7 +151,10 @@ impl GcPass {
         // replica of spans that the older state considers garbage.
         let _guard = lock_extents(context).await;
         let state = context.cluster.newest_state().await?;
-        let extent = self.extent(context, &state);
+        let foreign = self.extent(context, &state);
+        let endangered = endangered_slots(&state, &context.cluster.wait_for_live_nodes().await?);
+        self.spared_slots.extend(&foreign.slot_set().intersection(&endangered));
+        let extent = foreign.within(&foreign.slot_set().without(&endangered));
         if extent.is_empty() {
             return Ok(DiscardProgress::default());
         }
@@ -236,7 +247,7 @@ impl ReplicaGcJob {
             self.unfinished_pass = self.due_pass(&state, min_garbage_percent);
         }
         let Some(pass) = &mut self.unfinished_pass else {
-            return Ok(());
+            return self.end_reclaim_if_done(&state, min_garbage_percent).await;
         };
         let new_spans = pass.count(&self.context).await?;
         // The first pass after a start finds spans that an earlier process has given up.
@@ -268,11 +279,31 @@ impl ReplicaGcJob {
         Ok(())
     }
 
+    /// Ends reclaiming once no foreign row is left, and no transfer will leave more.
+    async fn end_reclaim_if_done(&self, state: &ClusterState, min_garbage_percent: u8) -> Result<(), TransferError> {
+        let cluster = &self.context.cluster;
+        let node = cluster.id();
+        let is_complete = |pass: &GcPass| pass.spared_slots.is_empty() && !pass.is_outdated(state, node, 0);
+        if min_garbage_percent > 0
+            || has_pending_transfers(state, node)
+            || !self.last_pass.as_ref().is_some_and(is_complete)
+        {
+            return Ok(());
+        }
+        self.progress.end_reclaim();
+        if state.transfers.reclaiming.contains(node) {
+            let version = state.version;
+            cluster
+                .propose(ClusterCommand::ReportReclaimed { node, version })
+                .await?;
+        }
+        Ok(())
+    }
+
     /// Returns the next pass, if it is time for one.
     fn due_pass(&self, state: &Arc<ClusterState>, min_garbage_percent: u8) -> Option<GcPass> {
         let id = self.context.cluster.id();
         let is_rebalancing = has_pending_transfers(state, id);
-        let is_reclaiming = min_garbage_percent == 0;
         let first_epoch = match &self.last_pass {
             // Hints for slots that have moved away can fill the disk again before the node has caught up.
             Some(_) if state.member(id).is_some_and(|member| member.full && !member.in_sync()) => {
@@ -280,13 +311,11 @@ impl ReplicaGcJob {
             }
             // `keep-history` ends the transfers without a change of the placement.
             Some(pass) if !is_rebalancing && has_pending_transfers(&pass.state_at_start, id) => Some(Epoch(0)),
+            Some(pass) if pass.has_spared_needlessly(state, &self.context.cluster.live_nodes()) => Some(Epoch(0)),
             Some(pass) => pass.first_outdated_epoch(state, id, min_garbage_percent),
             None => return Some(GcPass::new(state.clone(), min_garbage_percent)),
         };
-        if first_epoch.is_none() && is_reclaiming && !is_rebalancing {
-            self.progress.end_reclaim();
-        }
-        let pause = if is_reclaiming {
+        let pause = if min_garbage_percent == 0 {
             PAUSE_WHILE_RECLAIMING
         } else {
             PAUSE_DURING_TRANSFERS

@@ -24,9 +24,9 @@ pub struct ReplicaGcProgress(Arc<SharedGcState>);
 struct SharedGcState {
     /// The last state for which all foreign rows are counted or dropped.
     completed: Mutex<Option<Arc<ClusterState>>>,
-    /// Set by an operator or by a lack of space. It lasts until rebalancing has ended and no foreign row is left, so
-    /// that a disk is not relieved only down to the threshold.
-    is_reclaiming: AtomicBool,
+    /// Lasts until rebalancing has ended and no foreign row is left, so that a disk is not relieved only down to the
+    /// threshold.
+    needs_space: AtomicBool,
 }
 
 impl ReplicaGcProgress {
@@ -75,13 +75,8 @@ impl ReplicaGcProgress {
         }
     }
 
-    /// Makes the node drop all foreign rows, including those of the transfers that are still pending.
-    pub fn request_reclaim(&self) {
-        self.0.is_reclaiming.store(true, Ordering::Relaxed);
-    }
-
     pub(super) fn end_reclaim(&self) {
-        self.0.is_reclaiming.store(false, Ordering::Relaxed);
+        self.0.needs_space.store(false, Ordering::Relaxed);
     }
 
     /// Returns the share of a block's rows that must be foreign for the block to be rewritten.
@@ -92,9 +87,9 @@ impl ReplicaGcProgress {
             || state.member(node).is_some_and(|member| member.disk_pressure)
             || (used_percent >= NEEDED_AT_PERCENT && !has_pending_transfers(state, node))
         {
-            self.request_reclaim();
+            self.0.needs_space.store(true, Ordering::Relaxed);
         }
-        if self.0.is_reclaiming.load(Ordering::Relaxed) {
+        if self.0.needs_space.load(Ordering::Relaxed) || state.transfers.reclaiming.contains(node) {
             0
         } else {
             PROFITABLE_GARBAGE_PERCENT

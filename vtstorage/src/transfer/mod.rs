@@ -15,6 +15,7 @@
 //! | `anti_entropy` | Fetches the spans of a partition that this node lacks |
 //! | `verification`, `verification_schedule` | Compares all replicas, and decides when |
 //! | `block_repair`, `wal_repair` | Replace spans that were lost from corrupt blocks, or from the WAL |
+//! | `loss_recovery` | Fetches the remaining copies of spans that have no replica, before their loss is accepted |
 
 mod anti_entropy;
 mod attempt;
@@ -28,6 +29,7 @@ mod event_forwarding;
 mod foreign_slots;
 mod garbage;
 mod gc_progress;
+mod loss_recovery;
 mod metrics;
 mod progress;
 mod pull;

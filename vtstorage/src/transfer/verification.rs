@@ -1,17 +1,17 @@
 //! This node's part in a round of verification, which `common_cluster::VerificationState` describes. Replicas can differ
 //! without any fault of a disk: a write that was never acknowledged may have reached only one of them.
 
-use super::anti_entropy::ReplicaSync;
+use super::anti_entropy::{ReplicaSync, compared_range};
 use super::context::{POLL_INTERVAL, REPAIR_BACKOFF, TransferContext};
 use super::error::TransferError;
 use crate::job::BackgroundJob;
 use common_base::backoff::Backoff;
 use common_cluster::{
-    ClusterCommand, ClusterState, DigestKind, Extent, NodeId, VerificationChange, VerificationFindings,
-    VerificationRound, differing_slots, plan_peer_sync,
+    ClusterCommand, ClusterState, Extent, NodeId, VerificationChange, VerificationFindings, VerificationRound,
+    plan_peer_sync,
 };
 use common_model::date::Date;
-use common_model::time::{TimeRange, UnixNanos};
+use common_model::time::TimeRange;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,7 +92,7 @@ impl VerificationJob {
         } else if let Some(epoch) = round.duplicates_from {
             self.merge(
                 state.held_extent(node),
-                verified_range(state),
+                compared_range(state),
                 DuplicateSearch::FromEpoch(epoch),
             )
             .await?;
@@ -113,23 +113,8 @@ impl VerificationJob {
     async fn compare(&mut self, state: &ClusterState, source: NodeId, shared: &Extent) -> Result<(), TransferError> {
         let context = &*self.context.clone();
         let sync = ReplicaSync { context, state, source };
-        for entry in state.split_by_entry(shared) {
-            let mut remaining = Some(verified_range(state));
-            while let Some(range) = remaining {
-                let theirs = sync.source_digests(DigestKind::Partition, &entry, range).await?;
-                remaining = range.after(theirs.end);
-                let day = theirs.end.day();
-                if theirs.digests.is_empty() || state.tiering.days.contains_key(&day) {
-                    continue;
-                }
-                let ours = context
-                    .replicas
-                    .comparison_digests(DigestKind::Partition, entry.clone(), day.time_range());
-                let differing = entry.within(&differing_slots(&theirs.digests, &ours.await?.digests));
-                if !differing.is_empty() {
-                    self.reconcile(&sync, differing, day).await?;
-                }
-            }
+        for (day, differing) in sync.differing_partitions(shared).await? {
+            self.reconcile(&sync, differing, day).await?;
         }
         Ok(())
     }
@@ -160,10 +145,4 @@ impl VerificationJob {
         self.findings.add(&found);
         Ok(())
     }
-}
-
-/// Leaves out the trash, and the partitions that tiering has taken over, which compares them itself.
-fn verified_range(state: &ClusterState) -> TimeRange {
-    let first_day = state.first_day_visible_to_any().max(state.downsampling.tiered_before);
-    TimeRange::new(first_day.start(), UnixNanos::MAX)
 }

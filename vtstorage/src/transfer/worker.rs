@@ -10,6 +10,7 @@ use super::error::TransferError;
 use super::event_forwarding::EventForwardingJob;
 use super::garbage::ReplicaGcJob;
 use super::gc_progress::ReplicaGcProgress;
+use super::loss_recovery::LossRecoveryJob;
 use super::metrics::TransferMetrics;
 use super::progress::TransferProgress;
 use super::slot_locks::SlotLocks;
@@ -17,7 +18,7 @@ use super::throttle::{ClientWriteCounter, TransferThrottle};
 use super::verification::VerificationJob;
 use super::verification_schedule::VerificationScheduler;
 use super::wal_repair::LostWalRepair;
-use crate::hints::ByteRateLimiter;
+use crate::hints::{ByteRateLimiter, HintQueue};
 use crate::job::{BackgroundJob, JobRunner};
 use common_base::backoff::Backoff;
 use common_cluster::{CommandRejection, SlotTransfer};
@@ -95,6 +96,16 @@ impl TransferWorker {
     pub fn with_event_forwarding(mut self, engine: Arc<Engine>) -> Self {
         let forwarding = EventForwardingJob::new(self.context.clone(), engine);
         self.tasks.push(self.context.spawn_job(forwarding));
+        self
+    }
+
+    /// Also starts the task that saves the copies of lost spans, some of which may be in this node's `hints`.
+    pub fn with_loss_recovery(mut self, hints: impl HintQueue) -> Self {
+        let recovery = LossRecoveryJob {
+            context: self.context.clone(),
+            hints: Box::new(hints),
+        };
+        self.tasks.push(self.context.spawn_job(recovery));
         self
     }
 

@@ -106,6 +106,7 @@ impl ClusterState {
         }
         if changed {
             self.epoch = next;
+            self.transfers.loss_acceptance = None;
         }
         changed
     }
@@ -195,6 +196,9 @@ fn remove_from_entries(
         for entry in history.iter_mut().filter(|entry| is_lost(entry)) {
             entry.replicas.retain(|replica| *replica != node);
             entry.lost = entry.lost.saturating_add(1);
+            if entry.replicas.is_empty() {
+                state.transfers.loss_acceptance = None;
+            }
         }
         history.extend(current.map(|mut entry| {
             let position = entry.replicas.iter_mut().find(|replica| **replica == node);

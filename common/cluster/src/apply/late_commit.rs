@@ -24,7 +24,9 @@ impl ClusterCommand {
             | Self::PauseTransfers { .. }
             | Self::KeepHistory { .. }
             | Self::SetTransferRate { .. }
-            | Self::AcceptLoss => false,
+            | Self::AcceptLoss
+            | Self::RequestLossAcceptance
+            | Self::RequestReclaim => false,
             // The node may have given up or been replaced by now. A member that does not exist would affect the number
             // of voters, and a member that has returned with its disk would be superseded.
             Self::AddMember(_) | Self::UpdateMember { .. } | Self::Supersede { .. } => false,
@@ -90,6 +92,8 @@ impl ClusterCommand {
             Self::SetReaders(_) => true,
             // Rounds and passes are numbered, and a needless round changes no spans.
             Self::Verification(_) => true,
+            // They carry the version of the state that they refer to.
+            Self::ReportCopiesFetched { .. } | Self::ReportReclaimed { .. } => true,
             // It changes nothing.
             Self::Barrier => true,
             // It lists the members that were polled, and is rejected if the membership differs.

@@ -7,6 +7,7 @@ mod data_loss;
 pub(super) mod downsampling;
 mod erasures;
 mod late_commit;
+mod loss_acceptance;
 mod members_key;
 mod readers;
 mod remote_write_lease;
@@ -63,6 +64,7 @@ impl ClusterState {
     pub fn apply(&mut self, command: &ClusterCommand) -> Result<CommandOutcome, CommandRejection> {
         let mut events = apply_to_state(self, command)?;
         if !events.is_empty() {
+            events.extend(loss_acceptance::reconcile(self, &events));
             events.extend(transfers::reconcile(self));
             slowness::reconcile(self);
             downsampling::reconcile(self, &events);
@@ -241,6 +243,13 @@ fn apply_rebalancing_or_upgrade(
         ClusterCommand::SetTransferRate { bytes_per_second } => Ok(transfers::set_rate(state, *bytes_per_second)),
         ClusterCommand::Verification(change) => Ok(verification::apply_change(state, change)),
         ClusterCommand::AcceptLoss => Ok(transfers::accept_loss(state)),
+        ClusterCommand::RequestLossAcceptance => Ok(loss_acceptance::request(state)),
+        ClusterCommand::ReportCopiesFetched { node, version } => Ok(loss_acceptance::report(state, *node, *version)),
+        ClusterCommand::RequestReclaim => Ok(transfers::request_reclaim(state)),
+        ClusterCommand::ReportReclaimed { node, version } => Ok(event_if(
+            state.transfers.reclaiming.report(*node, *version),
+            ClusterEvent::ReclaimChanged,
+        )),
         ClusterCommand::NextEpoch { epoch } => next_epoch(state, *epoch),
         ClusterCommand::RaiseLevel { level, members } => raise_level(state, *level, members),
         ClusterCommand::ShareKey { key, enforced } => Ok(members_key::share(state, key, *enforced)),

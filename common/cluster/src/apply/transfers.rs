@@ -9,7 +9,8 @@
 use crate::state::event::{ClusterEvent, event_if};
 use crate::state::rejection::{CommandRejection, member_mut, require_member};
 use crate::{
-    ClusterState, FeatureLevel, MemberState, NodeId, PlacementEntry, Slot, SlotSet, SlotTransfer, TransferSpec,
+    AwaitedNodes, ClusterState, FeatureLevel, MemberState, NodeId, PlacementEntry, Slot, SlotSet, SlotTransfer,
+    TransferSpec,
 };
 use common_model::ids::Epoch;
 use std::collections::BTreeSet;
@@ -136,6 +137,10 @@ pub(super) fn complete(state: &mut ClusterState, id: u64, attempt: u64) -> Resul
             }
         }
     }
+    // The source may not have fetched the copies of lost spans yet, so the new replica has to.
+    if let Some(acceptance) = &mut state.transfers.loss_acceptance {
+        acceptance.awaited.0.insert(transfer.spec.to, state.version + 1);
+    }
     state.transfers.running.remove(&id);
     Ok(vec![ClusterEvent::TransferCompleted(id)])
 }
@@ -194,6 +199,11 @@ pub(super) fn keep_history(state: &mut ClusterState, keep: bool) -> Vec<ClusterE
 pub(super) fn set_rate(state: &mut ClusterState, bytes_per_second: Option<u64>) -> Vec<ClusterEvent> {
     let before = std::mem::replace(&mut state.transfers.bytes_per_second, bytes_per_second);
     event_if(before != bytes_per_second, ClusterEvent::SettingsChanged)
+}
+
+pub(super) fn request_reclaim(state: &mut ClusterState) -> Vec<ClusterEvent> {
+    state.transfers.reclaiming = AwaitedNodes::all_members(state);
+    vec![ClusterEvent::ReclaimChanged]
 }
 
 pub(super) fn rejoin(state: &mut ClusterState, node: NodeId) -> Result<Vec<ClusterEvent>, CommandRejection> {
@@ -271,6 +281,8 @@ pub(super) fn reconcile(state: &mut ClusterState) -> Vec<ClusterEvent> {
         }
     }
     forget_former_slots(state);
+    let reclaiming = &mut state.transfers.reclaiming.0;
+    reclaiming.retain(|node, _| state.members.contains_key(node));
     events
 }
 

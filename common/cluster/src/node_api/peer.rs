@@ -129,12 +129,4 @@ pub trait PeerNode: StorageNode {
             "the node does not track storage usage by tenant".into(),
         ))
     }
-
-    /// Makes the node free the space of all spans that have moved to other nodes. Returns before that is done.
-    ///
-    /// # Errors
-    /// If the node is unreachable.
-    async fn reclaim_moved_spans(&self) -> Result<(), WriteError> {
-        Err(WriteError::Unavailable("the node does not collect garbage".into()))
-    }
 }

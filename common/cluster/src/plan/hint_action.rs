@@ -1,12 +1,12 @@
 //! Decides what to do with a hint: a write that one node stores for another.
 
-use crate::{ClusterState, NodeId, ReplicaWrite};
+use crate::{ClusterState, NodeId, ReplicaWrite, Slot, SlotSet};
 use std::sync::Arc;
 
 /// The action to take for a stored hint.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum HintAction {
-    /// The target lacks the write. If all replicas of its slots are lost, it goes to their current owners instead.
+    /// The target lacks the write. Its [orphaned slots](ClusterState::orphaned_slots) go to their current owners instead.
     Deliver,
     /// The hint is no longer needed.
     Drop,
@@ -22,29 +22,48 @@ impl ClusterState {
     /// later state. A holder that was down for a long time must wait for that, because the target may have received the
     /// same spans from elsewhere and would count them twice.
     pub fn hint_action(&self, holder: NodeId, target: NodeId, write: &ReplicaWrite, is_newest: bool) -> HintAction {
-        let Some(member) = self.member(target) else {
-            let mut slots = write.slots();
-            return match slots.any(|slot| self.placement.is_lost(slot, write.epoch)) {
-                // The target's successor fetches the data from the other replicas.
-                false => HintAction::Drop,
-                // All replicas of some of these slots are lost, so later writes only exist in this hint.
-                true if is_newest => HintAction::Deliver,
-                true => HintAction::Wait,
-            };
-        };
-        match member.hint_holders {
-            None => HintAction::Deliver,
-            Some(_) if member.in_sync() || !member.may_have_hints_on(holder) => HintAction::Drop,
-            Some(_) if is_newest => HintAction::Deliver,
-            Some(_) => HintAction::Wait,
+        if self.member(target).is_some_and(|member| member.hint_holders.is_none()) {
+            return HintAction::Deliver;
         }
+        if !self.awaits_hints(holder, target) && self.orphaned_slots(holder, target, write).is_empty() {
+            // The target or its successor fetches the data from the other replicas.
+            HintAction::Drop
+        } else if is_newest {
+            HintAction::Deliver
+        } else {
+            HintAction::Wait
+        }
+    }
+
+    /// True if `target` is a member that relies on the hints that `holder` has for it.
+    pub fn awaits_hints(&self, holder: NodeId, target: NodeId) -> bool {
+        self.member(target).is_some_and(|member| {
+            member.hint_holders.is_none() || (!member.in_sync() && member.may_have_hints_on(holder))
+        })
+    }
+
+    /// Returns the slots of a hint whose spans count as lost, so that the hint may be their only copy. Either all their
+    /// replicas are lost, or the hint was abandoned although the target had no complete replica to fetch them from.
+    pub fn orphaned_slots(&self, holder: NodeId, target: NodeId, write: &ReplicaWrite) -> SlotSet {
+        let is_abandoned = !self.awaits_hints(holder, target);
+        let has_later_loss = |slot: Slot| {
+            let mut history = self.placement.history(slot).iter();
+            history.any(|entry| entry.replicas.is_empty() && entry.from > write.epoch)
+        };
+        let is_orphaned = |slot: &Slot| {
+            self.placement.is_lost(*slot, write.epoch)
+                || (is_abandoned
+                    && self.placement.replicas(*slot, write.epoch).contains(&target)
+                    && has_later_loss(*slot))
+        };
+        write.slots().filter(is_orphaned).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{ClusterCommand, ClusterId, ClusterSettings, Incarnation, NewMember, RequestPart, Slot, apply};
+    use crate::{ClusterCommand, ClusterId, ClusterSettings, FeatureLevel, Incarnation, NewMember, RequestPart, apply};
     use common_model::date::Date;
     use common_model::ids::{Epoch, RequestId, TenantId};
 
@@ -76,9 +95,8 @@ mod tests {
         }
     }
 
-    /// Each slot has one owner, and the disk of the first owner is replaced while it is down.
-    #[test]
-    fn hint_with_the_only_copy_goes_to_the_current_owners() {
+    /// Each slot has one owner, and the first owner is stale.
+    fn state() -> Option<ClusterState> {
         let init = ClusterCommand::Init {
             cluster: ClusterId(1),
             settings: ClusterSettings {
@@ -91,15 +109,45 @@ mod tests {
             standalone: None,
             last_day: Date::MIN,
         };
+        let upgrade = ClusterCommand::RaiseLevel {
+            level: FeatureLevel::NEWEST,
+            members: [LOST, HOLDER].into(),
+        };
+        let register = ClusterCommand::RegisterHintHolder {
+            holder: HOLDER,
+            target: LOST,
+            generation: 1,
+        };
+        let mut state = None;
+        for command in [init, upgrade, ClusterCommand::MarkStale { node: LOST }, register] {
+            apply(&mut state, &command).unwrap();
+        }
+        state
+    }
+
+    #[test]
+    fn abandoned_hint_with_the_only_copy_is_delivered_if_its_holder_returns() {
+        let mut state = state().unwrap();
+        assert!(state.orphaned_slots(HOLDER, LOST, &write(&[0])).is_empty());
+        let abandon = ClusterCommand::AbandonHints {
+            holder: HOLDER,
+            last_day: Date::MIN,
+        };
+        state.apply(&abandon).unwrap();
+        assert_eq!(state.hint_action(HOLDER, LOST, &write(&[0]), true), HintAction::Deliver);
+        let orphaned = state.orphaned_slots(HOLDER, LOST, &write(&[0, 1]));
+        assert_eq!(orphaned.iter().collect::<Vec<_>>(), [Slot(0)]);
+    }
+
+    #[test]
+    fn hint_with_the_only_copy_goes_to_the_current_owners() {
         let replaced = ClusterCommand::Supersede {
             old: LOST,
             member: member(3, "a:1"),
             last_day: Date::MIN,
         };
-        let mut state = None;
-        for command in [init, ClusterCommand::MarkStale { node: LOST }, replaced] {
-            apply(&mut state, &command).unwrap();
-        }
+        let mut state = state();
+        apply(&mut state, &replaced).unwrap();
         let action = |state: &Option<ClusterState>, slots: &[u16], is_newest| {
             let state = state.as_ref().unwrap();
             state.hint_action(HOLDER, LOST, &write(slots), is_newest)

@@ -4,6 +4,7 @@
 pub(super) mod drain;
 pub(super) mod hint_action;
 pub(super) mod history;
+pub(super) mod loss_recovery;
 pub(super) mod peer_sync;
 mod reader_balance;
 mod reader_choice;

@@ -179,10 +179,14 @@ impl TransferPlanner<'_> {
         zones(&next) < zones(&entry.replicas).min(zones(self.state.placement.owners(slot)))
     }
 
-    /// While an owner is down or stale, a surplus replica may be the one that is needed.
+    /// While an owner is down, stale or has corrupt data, a surplus replica may be the one that is needed.
     fn may_release(&self, slot: Slot, node: NodeId) -> bool {
         let owners = self.state.placement.owners(slot);
-        owners.iter().all(|owner| self.usable.contains(owner)) && !self.awaits_reader_switch(slot, node)
+        let is_corrupt = |owner| self.reports.get(owner).is_some_and(|report| report.corrupt_items > 0);
+        owners
+            .iter()
+            .all(|owner| self.usable.contains(owner) && !is_corrupt(owner))
+            && !self.awaits_reader_switch(slot, node)
     }
 
     /// True if an entry lacks a replica, or has one that cannot be read on a former owner.

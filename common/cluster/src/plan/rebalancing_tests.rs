@@ -77,6 +77,14 @@ fn no_replica_is_released_while_an_owner_is_down() {
     let released_while_down = released_slots(|node| node != NodeId(2));
     let is_owned_by_down_node = |slot| state.placement.owners(slot).contains(&NodeId(2));
     assert!(!released_while_down.is_empty() && !released_while_down.iter().any(is_owned_by_down_node));
+
+    let corrupt = HeartbeatReport {
+        corrupt_items: 1,
+        ..HeartbeatReport::default()
+    };
+    let releases = plan_rebalancing(state, LIMITS, &[(NodeId(2), corrupt)].into(), |_| true).release;
+    let released_while_corrupt: SlotSet = releases.iter().flat_map(|release| release.slots.iter()).collect();
+    assert_eq!(released_while_corrupt, released_while_down);
 }
 
 #[test]

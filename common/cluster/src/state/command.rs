@@ -231,7 +231,7 @@ pub enum ClusterCommand {
     SetTransferRate { bytes_per_second: Option<u64> },
     /// Requests, begins or advances a comparison of all replicas.
     Verification(VerificationChange),
-    /// Accepts the loss of data that no node holds, so that it is no longer reported as missing.
+    /// Accepts a loss at once, whatever copies exist. Only members of earlier releases send this.
     AcceptLoss,
     /// Gives a restored cluster its final id. Does nothing unless the cluster still has the `provisional` one.
     AssignClusterId { provisional: ClusterId, cluster: ClusterId },
@@ -267,6 +267,14 @@ pub enum ClusterCommand {
         #[serde(rename = "demanded")]
         enforced: bool,
     },
+    /// Begins a [`crate::LossAcceptance`], if spans are lost.
+    RequestLossAcceptance,
+    /// The node has done its part of the [`crate::LossAcceptance`], according to the state of this version.
+    ReportCopiesFetched { node: NodeId, version: u64 },
+    /// Makes all members free the space of the spans that have moved away, or are still moving.
+    RequestReclaim,
+    /// The node has no such spans left, according to the state of this version.
+    ReportReclaimed { node: NodeId, version: u64 },
 }
 
 impl ClusterCommand {
@@ -310,6 +318,10 @@ impl ClusterCommand {
             Self::SetReaders(_) => FeatureLevel::SCALE_OUT,
             Self::SetWeights(_) => FeatureLevel::SCALE_OUT,
             Self::SetTransferRate { .. } | Self::Verification(_) => FeatureLevel::VERIFICATION,
+            Self::RequestLossAcceptance
+            | Self::ReportCopiesFetched { .. }
+            | Self::RequestReclaim
+            | Self::ReportReclaimed { .. } => FeatureLevel::DURABILITY,
             Self::Init { .. }
             | Self::AddMember(_)
             | Self::UpdateMember { .. }

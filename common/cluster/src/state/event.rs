@@ -125,6 +125,10 @@ pub enum ClusterEvent {
     BackupOwnerChanged,
     /// A verification was requested, begun or advanced.
     VerificationChanged,
+    /// The acceptance of a loss was requested, or a node has done its part.
+    LossAcceptanceChanged,
+    /// Reclaiming space was requested, or a node has finished it.
+    ReclaimChanged,
     /// An event from a leader of a later release that this release does not know.
     #[serde(untagged)]
     Newer(serde_json::Value),

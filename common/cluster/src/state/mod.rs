@@ -1,5 +1,6 @@
 //! The replicated state of a cluster. It is small, and identical on every node at the same version.
 
+pub(super) mod awaited;
 pub(super) mod backup_owner;
 pub(super) mod command;
 pub(super) mod downsampling;
@@ -9,6 +10,7 @@ pub(super) mod feature_level;
 pub(super) mod flag_setting;
 pub(super) mod holders;
 pub(super) mod lifecycle;
+pub(super) mod loss_acceptance;
 pub(super) mod member;
 pub(super) mod members_key;
 pub(super) mod pending;

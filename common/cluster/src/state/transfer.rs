@@ -1,6 +1,6 @@
 //! Replicated records of rebalancing: transfers of stored spans between nodes, and their specifications.
 
-use crate::{NodeId, SlotSet};
+use crate::{AwaitedNodes, LossAcceptance, NodeId, SlotSet};
 use common_model::ids::Epoch;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -50,6 +50,11 @@ pub struct RebalancingState {
     /// spans, even if other nodes have replaced it as a replica.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub former_slots: BTreeMap<NodeId, SlotSet>,
+    /// The nodes that an operator has asked to free the space of moved spans.
+    #[serde(default, skip_serializing_if = "AwaitedNodes::is_empty")]
+    pub reclaiming: AwaitedNodes,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss_acceptance: Option<LossAcceptance>,
 }
 
 impl RebalancingState {

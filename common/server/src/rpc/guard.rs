@@ -19,7 +19,7 @@ const FORWARD_PATH: &str = "/vt.v1.Raft/Forward";
 const DESTRUCTIVE_PATHS: [&str; 2] = ["/vt.v1.Storage/Erase", "/vt.v1.Storage/Keep"];
 /// Calls that only members make. Insert nodes, select nodes and nodes that have yet to join do not have the members'
 /// key.
-const MEMBER_ONLY_PATHS: [&str; 13] = [
+const MEMBER_ONLY_PATHS: [&str; 12] = [
     FORWARD_PATH,
     "/vt.v1.Raft/AppendEntries",
     "/vt.v1.Raft/Vote",
@@ -33,7 +33,6 @@ const MEMBER_ONLY_PATHS: [&str; 13] = [
     "/vt.v1.Storage/ConfirmNoHints",
     "/vt.v1.Storage/Pull",
     "/vt.v1.Storage/Stored",
-    "/vt.v1.Storage/Reclaim",
 ];
 
 /// The credentials with which a write stream was opened, as an extension of its request.

@@ -405,14 +405,6 @@ impl PeerNode for StorageNodeClient {
         let tenants = tenants.into_iter().map(|tenant| tenant.0).collect();
         to_write_result(self.client.clone().stored(proto::StoredRequest { tenants }).await).map(tenant_usage_from_proto)
     }
-
-    async fn reclaim_moved_spans(&self) -> Result<(), WriteError> {
-        match self.client.clone().reclaim(proto::ReclaimRequest {}).await {
-            // Earlier releases always drop such spans.
-            Err(status) if status.code() == tonic::Code::Unimplemented => Ok(()),
-            response => to_unit_result(response),
-        }
-    }
 }
 
 fn pull_stream(frames: Streaming<PullFrame>) -> impl futures::Stream<Item = Result<PullItem, WriteError>> + Send {

@@ -25,6 +25,7 @@ use common_cluster::{
     ClusterCommand, ClusterId, ClusterState, HeartbeatReports, NodeId, NodeWeight, RemoteWriteLease, ReplicationStatus,
     replication_status,
 };
+use common_model::date::Date;
 use common_plan::contract::WriteError;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -290,6 +291,11 @@ impl ClusterNode {
     /// Returns the remaining duration of the read lease.
     pub fn lease_remaining(&self) -> Option<Duration> {
         self.core.lease.remaining()
+    }
+
+    /// Returns the latest day of any span that may have been accepted so far.
+    pub fn last_day(&self) -> Date {
+        self.core.last_day()
     }
 
     /// Returns the nodes that the leader has recently heard from. Empty while there is no leader.

@@ -172,7 +172,8 @@ async fn remove_drained_nodes(core: &ClusterCore, state: &ClusterState) {
     let voters = core.consensus.view().voters;
     let is_done = |member: &&ClusterMember| {
         let is_drained = member.state == MemberState::Draining && !state.placement.references(member.id);
-        is_drained && !voters.contains(&member.id)
+        // The node may still have copies of lost spans.
+        is_drained && !voters.contains(&member.id) && state.placement.slots_with_loss().is_empty()
     };
     for member in state.members.values().filter(is_done) {
         if holds_no_hints(core, state, member).await {
