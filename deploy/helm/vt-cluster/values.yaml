@@ -463,8 +463,8 @@ vtstorage:
   retentionPeriod: 7d
   # -- Delete the oldest partition while a node's spans exceed this size: a number of GiB, or a size such as `500GB`
   retentionDiskSpaceUsage: ""
-  # -- Delete the oldest partition while disk usage exceeds this percentage. 0 disables it. Default: 90, unless `retentionDiskSpaceUsage` is set. A
-  # new limit that is already exceeded needs confirmation: see `confirm`
+  # -- Delete the oldest partition, even within the retention, while disk usage exceeds this percentage. Without a limit, a full volume rejects
+  # new spans. A new limit that is already exceeded needs confirmation: see `confirm`
   retentionMaxDiskUsagePercent: ""
   # -- Additional flags, as `name: value` (docs/reference/flags.md)
   extraArgs:

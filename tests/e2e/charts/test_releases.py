@@ -360,6 +360,19 @@ def test_changed_volume_settings_do_not_fail_an_upgrade(release):
     assert "storageClassName" not in notes and "vtstorage.persistentVolume.enabled: pods keep" in notes
 
 
+@pytest.mark.parametrize("chosen", [[], ["--set", "vtstorage.retentionMaxDiskUsagePercent=90"]])
+def test_an_upgrade_keeps_only_a_disk_limit_that_the_user_chose(release, chosen):
+    """Up to 0.7.0, the chart gave the pods a limit although its value was empty."""
+    limit = "--retention.maxDiskUsagePercent=90"
+    release.helm("install", *chosen)
+    if not chosen:
+        release.api.objects["StatefulSet", STORAGE]["spec"]["template"]["spec"]["containers"][0]["args"].append(limit)
+    notes = release.helm("upgrade", "--reuse-values")
+    assert (f"no longer have the disk limit {limit}" in notes) == (not chosen)
+    if chosen:
+        assert limit in release.flags()
+
+
 def test_recreating_the_statefulset_keeps_the_pod_settings(release):
     """Some pods may be bound to one host, and do not have the secret yet."""
     install_without_secret_and_spreading(release)
@@ -369,7 +382,6 @@ def test_recreating_the_statefulset_keeps_the_pod_settings(release):
     assert made["volumeClaimTemplates"][0]["spec"]["resources"]["requests"]["storage"] == "50Gi"
     assert "topologySpreadConstraints" not in made["template"]["spec"]
     assert "--cluster.secretOptional=true" in release.flags()
-    assert "--retention.maxDiskUsagePercent=90" in release.flags()
 
 
 @pytest.mark.parametrize(

@@ -227,10 +227,21 @@ def test_the_disk_space_limit_may_have_a_unit(tmp_path, given, flag):
         assert flags == [f"--retention.maxDiskSpaceUsageBytes={flag}"]
 
 
-def test_the_disk_usage_limit_can_be_disabled():
-    for given in ("retentionMaxDiskUsagePercent=0", "extraArgs.retention\\.maxDiskSpaceUsageBytes=1GB"):
-        node = find(template("vt-single", None, "--set", f"server.{given}"), "StatefulSet", "server")
-        assert "--retention.maxDiskUsagePercent=90" not in get_path(node, f"{CONTAINER}/args")
+@pytest.mark.parametrize(
+    "values, expected",
+    [
+        ({}, []),
+        ({"retentionMaxDiskUsagePercent": 80}, ["--retention.maxDiskUsagePercent=80"]),
+        (
+            {"retentionMaxDiskUsagePercent": 80, "extraArgs": {"retention.maxDiskSpaceUsageBytes": "1GB"}},
+            ["--retention.maxDiskSpaceUsageBytes=1GB"],
+        ),
+    ],
+)
+def test_only_the_user_sets_a_disk_limit(tmp_path, values, expected):
+    for chart, component in (("vt-cluster", "vtstorage"), ("vt-single", "server")):
+        node = render_object(tmp_path, chart, {component: values}, "StatefulSet", component)
+        assert [flag for flag in get_path(node, f"{CONTAINER}/args") if flag.startswith("--retention.")] == expected
 
 
 def groups(values):

@@ -579,7 +579,6 @@ spec:
             - "--httpListenAddr=:10491"
             - "--loggerFormat=json"
             - "--replicationFactor=2"
-            - "--retention.maxDiskUsagePercent=90"
             - "--retentionPeriod=7d"
             - "--selectNode=traces-vt-cluster-vtselect.tracing.svc.cluster.local:10471"
             - "--storageDataPath=/storage"

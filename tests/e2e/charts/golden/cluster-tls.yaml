@@ -576,7 +576,6 @@ spec:
             - "--internal.tlsCAFile=/etc/vt/tls/ca.crt"
             - "--loggerFormat=json"
             - "--replicationFactor=2"
-            - "--retention.maxDiskUsagePercent=90"
             - "--retentionPeriod=7d"
             - "--selectNode=traces-vt-cluster-vtselect.tracing.svc.cluster.local:10471"
             - "--storageDataPath=/storage"

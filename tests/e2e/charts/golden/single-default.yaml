@@ -91,7 +91,6 @@ spec:
             - "--httpListenAddr=:10428"
             - "--loggerFormat=json"
             - "--otlpGRPCListenAddr=:4317,:4318"
-            - "--retention.maxDiskUsagePercent=90"
             - "--retentionPeriod=7d"
             - "--storageDataPath=/storage"
           env:

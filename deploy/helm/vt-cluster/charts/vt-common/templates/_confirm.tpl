@@ -55,6 +55,13 @@ To see what it deletes: kubectl -n {{ $.root.Release.Namespace }} exec {{ includ
 To confirm it, upgrade with confirm.{{ $key }}={{ .value }}
 {{- end }}
 {{- end }}
+{{- $limit := regexFind "--retention\\.maxDisk\\w+=[1-9].*" $liveFlags -}}
+{{- $flags := merge (include "vt.extraArgs" . | fromJson) (include "vt.retentionFlags" . | fromJson) -}}
+{{- if and $limit (not (pick $flags "retention.maxDiskUsagePercent" "retention.maxDiskSpaceUsageBytes")) }}
+
+The pods no longer have the disk limit {{ $limit }}, so a full volume now REJECTS NEW SPANS instead of deleting the oldest day.
+Check that the volumes fit the retention, or set retentionMaxDiskUsagePercent: see docs/data/retention.md.
+{{- end }}
 {{- end -}}
 
 {{/* A number by which two values of a setting can be compared, or nothing for an unknown unit. A period without a unit is in months. */}}

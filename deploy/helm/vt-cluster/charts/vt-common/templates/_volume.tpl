@@ -130,9 +130,7 @@ volumes:
 {{- $name -}}
 {{- end -}}
 
-{{/* The retention flags as JSON, with a disk usage limit so that the disk does not fill up before data expires. If a new limit would
-delete partitions, a node waits for confirmation. Earlier releases delete them at once, so no limit is added while the image is
-unchanged. */}}
+{{/* The retention flags as JSON. A disk limit deletes spans within their retention, so only the user sets one. */}}
 {{- define "vt.retentionFlags" -}}
 {{- $values := get .root.Values .name -}}
 {{- $flags := dict -}}
@@ -140,10 +138,6 @@ unchanged. */}}
 {{- $limits := dict "space" "retention.maxDiskSpaceUsageBytes" "percent" "retention.maxDiskUsagePercent" -}}
 {{- $given := pick (include "vt.extraArgs" . | fromJson) $limits.space $limits.percent -}}
 {{- $percent := get $values "retentionMaxDiskUsagePercent" | toString -}}
-{{- $isSameImage := eq (include "vt.image" .) (toString (include "vt.liveContainer" .live | fromYaml).image) -}}
-{{- if and (eq $percent "") (or (not $isSameImage) (contains $limits.percent (include "vt.liveFlags" .live))) -}}
-{{- $percent = "90" -}}
-{{- end -}}
 {{- if $given -}}
 {{- /* The two limits are mutually exclusive. */ -}}
 {{- else if $values.retentionDiskSpaceUsage -}}
