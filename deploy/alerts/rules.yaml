@@ -184,6 +184,18 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a small write. Check for competing I/O or a failing disk."
           runbook: docs/runbooks.md#vtdiskslow
+      - alert: VtDiskTooSmall
+        # The growth since the same time yesterday is net of all that frees space, and the minimum is the level before the daily deletion.
+        # The node's own forecast tells if that growth will end in time, as it does when a new store reaches its retention.
+        expr: >-
+          min_over_time(vt_free_disk_space_bytes[1d]) < 5 * (vt_free_disk_space_bytes offset 1d - vt_free_disk_space_bytes)
+          unless vt_disk_full_forecast_seconds > 5 * 86400
+          unless vt_retention_disk_limit_used_ratio > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will be full within five days, and then rejects spans. Add space or shorten the retention."
+          runbook: docs/runbooks.md#vtdisktoosmall
       - alert: VtDiskFullSoon
         # Growth through rebalancing ends, so it counts only once the disk is under pressure.
         expr: >-

@@ -16,7 +16,7 @@ if ! python3 -c 'import pytest, yaml' 2>/dev/null; then
 fi
 if command -v promtool >/dev/null; then
   promtool check rules "$deploy/alerts/rules.yaml" "$deploy"/slo/*-rules.yaml
-  promtool test rules "$deploy/alerts/rules_test.yaml"
+  promtool test rules "$deploy"/alerts/*_test.yaml
   promtool check config --syntax-only "$deploy/compose/prometheus.yaml"
 else
   skip 'checks of the alert rules' 'needs promtool (Debian package prometheus)'

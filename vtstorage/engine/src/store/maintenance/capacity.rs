@@ -3,12 +3,18 @@
 use crate::store::inner::StoreInner;
 use crate::store::policy::capacity::{DeletionThresholds, compute_capacity, headroom};
 use crate::store::policy::eviction::DiskUsageLimits;
+use crate::store::policy::forecast::DiskForecast;
 use common_cluster::{DailyUsage, DiskCapacity};
 use common_model::date::Date;
 use std::ops::Range;
+use std::time::Duration;
+use vtstorage_disk::error::StorageError;
 
 /// The size of a day is that of the largest among this many, so that a weekend does not lower it.
 const RECENT_DAYS: u32 = 7;
+
+/// The rate of a new store is averaged over at least this time, so that its first flush is not extrapolated.
+const MIN_RATE_PERIOD: Duration = Duration::from_secs(3_600);
 
 impl StoreInner {
     /// Returns the disk capacity for spans if the disk may be filled to `max_percent` percent. The trash and foreign
@@ -58,6 +64,25 @@ impl StoreInner {
                 .saturating_sub(self.foreign_usage(&day).bytes)
         };
         days.map(|day| own_bytes(day..day + 1)).max().unwrap_or(0)
+    }
+
+    /// Forecasts the time until spans are rejected, at the rate of yesterday and today. It ignores disk limits, and the
+    /// space that downsampling, tiering and shorter retentions of tenants will free.
+    pub(crate) fn time_until_full(&self) -> Result<Duration, StorageError> {
+        let now = self.context.now();
+        let recent_days = now.day().saturating_sub(1)..now.day().saturating_add(1);
+        let partitions = self.heads.partitions();
+        let recent_blocks = partitions.range(recent_days.clone()).flat_map(|(_, view)| &view.blocks);
+        let first_start = recent_blocks.map(|block| block.summary.min_start).min();
+        let period = Duration::from_nanos(now.0.saturating_sub(first_start.unwrap_or(now.0)));
+        let forecast = DiskForecast {
+            partitions: &self.partition_sizes()?,
+            first_visible_day: self.retention_floor.first_visible_day(),
+            free_bytes: self.disk.space().free.saturating_sub(self.disk.min_free_bytes()),
+            bytes_per_second: self.partition_bytes(&recent_days) as f64 / period.max(MIN_RATE_PERIOD).as_secs_f64(),
+            now,
+        };
+        Ok(forecast.time_until_full())
     }
 
     pub(super) fn deletion_thresholds(&self) -> DeletionThresholds {

@@ -3,6 +3,7 @@
 use crate::store::disk::families::write_buffer_bytes;
 use crate::store::inner::StoreInner;
 use crate::store::policy::cache_budget::CacheBudget;
+use crate::store::policy::forecast;
 use crate::store::setup::disk_space::DiskSpace;
 use common_base::memory::MemoryConsumer;
 use common_model::date::Date;
@@ -53,6 +54,7 @@ pub(crate) fn describe() {
     // Initial values until retention first runs.
     metrics::gauge!("vt_retention_disk_limit_used_ratio").set(0.0);
     metrics::gauge!("vt_retention_limit_waiting").set(0.0);
+    metrics::gauge!("vt_disk_full_forecast_seconds").set(forecast::HORIZON.as_secs_f64());
 }
 
 fn describe_trash_gauges() {
@@ -274,6 +276,11 @@ fn describe_gauges() {
         (
             "vt_free_disk_space_bytes",
             "Free space on the disk of --storageDataPath",
+        ),
+        (
+            "vt_disk_full_forecast_seconds",
+            "Time until the disk is full, at most 30 days, if spans arrive at their recent rate and only retention \
+             frees space",
         ),
         ("vt_total_disk_space_bytes", "Size of the disk of --storageDataPath"),
         (

@@ -100,6 +100,10 @@ impl StoreInner {
         let cache_sizes = CacheBudget::beside_metadata(&self.context.config, self.metadata_bytes());
         self.blocks.chunks().resize_caches(cache_sizes);
         self.publish_metrics();
+        // Not in every round, because it lists all files.
+        if apply_retention {
+            metrics::gauge!("vt_disk_full_forecast_seconds").set(self.time_until_full()?.as_secs_f64());
+        }
         Ok(())
     }
 }

@@ -75,7 +75,7 @@ impl StoreInner {
     }
 
     /// Returns the file size of these partitions.
-    pub(super) fn partition_bytes(&self, days: &Range<Date>) -> u64 {
+    pub(crate) fn partition_bytes(&self, days: &Range<Date>) -> u64 {
         let partitions = self.heads.partitions();
         let within = partitions.values().filter(|view| days.contains(&view.day));
         let families = within.flat_map(|view| [&view.partition.chunks, &view.partition.index]);

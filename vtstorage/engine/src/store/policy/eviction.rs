@@ -46,7 +46,7 @@ pub(crate) struct PartitionFileSize {
 
 impl PartitionFileSize {
     /// Returns the bytes that dropping the partition would free.
-    fn reclaimable_bytes(&self) -> u64 {
+    pub(super) fn reclaimable_bytes(&self) -> u64 {
         self.bytes.saturating_sub(self.linked_bytes)
     }
 }

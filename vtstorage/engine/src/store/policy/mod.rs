@@ -8,6 +8,7 @@ pub(super) mod disk_floor;
 pub(super) mod epoch_groups;
 pub(super) mod eviction;
 pub(super) mod first_days;
+pub(super) mod forecast;
 pub(super) mod limits;
 pub(super) mod merge_plan;
 pub(super) mod retention;
