@@ -25,7 +25,7 @@ Output for a cluster:
   slots_to_move           slot replicas that must move to another node
   parts_to_repair         corrupt parts of the data that must be fetched from other nodes
   old_partitions          number of partitions that are downsampled or in object storage. `vtctl downsampling` lists them
-  oldest_day              oldest partition that is kept. Earlier ones are in the trash or deleted
+  oldest_day              oldest partition that is kept in full. Earlier ones are in the trash or deleted
   flags_that_differ       flags that have no effect because the cluster's settings differ. No address: on the responding node
   settings                the cluster settings. See `vtctl settings --help`, also for the next two
   pending_changes         flag changes that need confirmation
@@ -123,7 +123,7 @@ Output:
   retention_seconds          how long spans are kept
   transfer_rate              bytes per second and node for repairs and rebalancing. default: the nodes' flags apply
   today                      date from which the age of spans is counted
-  kept_from                  oldest partition that is kept. Earlier ones are in the trash or deleted
+  kept_from                  oldest partition that is kept in full. Earlier ones are in the trash or deleted
   trash_period_seconds       how long expired partitions stay in the trash and downsampling can be undone: the longest
                              --retention.trashPeriod of all nodes
   bucket_after_days          age at which partitions move to object storage: the longest --bucket.after

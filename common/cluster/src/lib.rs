@@ -80,6 +80,7 @@ pub use state::feature_level::FeatureLevel;
 pub use state::flag_setting::FlagSetting;
 pub use state::lifecycle::{EffectiveSetting, LifecycleBlocker, LifecycleFlags, TieringSchedule};
 pub use state::loss_acceptance::LossAcceptance;
+pub use state::losses::{DataLoss, LossCause, LossRegistry};
 pub use state::member::{ClusterMember, MemberState, NewMember, StaleMarker};
 pub use state::members_key::{MembersKey, MembersKeyState};
 pub use state::pending::{DiskLimit, MemberPendingChanges, PendingChange, PendingDiskLimit};

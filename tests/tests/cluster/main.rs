@@ -6,6 +6,7 @@ mod backups;
 mod compatibility;
 mod corrupt_files;
 mod crashed_while_draining;
+mod disk_limit;
 mod disk_pressure;
 mod disk_rollback;
 mod documented_procedures;

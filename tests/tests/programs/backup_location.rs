@@ -199,7 +199,9 @@ fn a_leftover_restore_flag_is_reported_after_a_disk_loss_and_costs_no_backup() {
     assert_fails(&run(&node, "take-over"), "backup old is newer");
     assert_eq!(node.metric("vt_restore_warnings"), Some(0.0));
     send_trace(&node, 2);
-    run_ok(&node, "take-over --yes");
+    // The new span could hide the loss of one that only the backup `old` has.
+    assert!(run(&node, "take-over --yes").stderr.contains("does not descend from"));
+    run_ok(&node, "backup create accepted --accept-loss");
 
     node.kill();
     node.wipe_disk();
@@ -212,7 +214,7 @@ fn a_leftover_restore_flag_is_reported_after_a_disk_loss_and_costs_no_backup() {
     // The same restore may be deliberate. Its backups then replace none that has more spans.
     assert!(run(&node, "take-over --yes").stderr.contains("this backup is degraded"));
     run_ok(&node, "backup create --keep-last 1");
-    assert_eq!(listed(&node).len(), 5);
+    assert_eq!(listed(&node).len(), 6);
 }
 
 #[test]
@@ -271,6 +273,91 @@ fn the_dry_run_of_a_takeover_waits_for_the_last_node_of_a_cluster() {
         );
     }
     assert!(report.contains("Every span has all its replicas"), "{report}");
+}
+
+/// Flips a bit in the spans of the largest file of a stopped node.
+fn corrupt_a_block(node: &Server) {
+    let files = std::fs::read_dir(node.data_dir().join("data")).unwrap();
+    let files = files.map(|file| file.unwrap().path());
+    let tables = files.filter(|path| path.extension().is_some_and(|extension| extension == "sst"));
+    let path = tables.max_by_key(|path| path.metadata().unwrap().len()).unwrap();
+    let mut bytes = std::fs::read(&path).unwrap();
+    let position = bytes.len() / 4;
+    bytes[position] ^= 0x10;
+    std::fs::write(&path, bytes).unwrap();
+}
+
+/// Sends spans that do not compress well, so that their file is the largest.
+fn send_and_flush(node: &Server, numbers: std::ops::Range<u64>) {
+    let start = load::now().to_string();
+    let span = |number: u64| {
+        let mut random = load::Random::new(number);
+        let words: Vec<String> = (0..50).map(|_| format!("{:x}", random.below(u64::MAX))).collect();
+        json!({"traceId": format!("{number:032x}"), "spanId": "00000000000000aa", "name": "get",
+            "startTimeUnixNano": start, "endTimeUnixNano": start,
+            "attributes": [{"key": "payload", "value": {"stringValue": words.concat()}}]})
+    };
+    let spans: Vec<Value> = numbers.map(span).collect();
+    node.send_otlp_json(&json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}));
+    assert_eq!(node.post("/internal/force_flush", "", b"").0, 200);
+}
+
+#[test]
+fn new_spans_do_not_make_up_for_accepted_damage() {
+    let location = tempfile::tempdir().unwrap();
+    let options = ServerOptions::default().flag("--storage.scrubBytesPerSecond=100MiB");
+    let mut node = with_location(options, &file_url(location.path())).start();
+    send_and_flush(&node, 1..300);
+    run_ok(&node, "backup create intact");
+    node.stop();
+    corrupt_a_block(&node);
+    node.start_again();
+    wait_until("the damage is found", || {
+        node.get("/select/logsql/query?query=*");
+        node.metric("vt_damaged_blocks") > Some(0.0)
+    });
+    assert_eq!(node.post("/internal/damage/accept", "", b"").0, 200);
+    node.kill();
+    node.start_again();
+    send_and_flush(&node, 300..700);
+
+    let output = run_ok(&node, "backup create worse --keep-last 1");
+    assert!(output.contains("no backup expires"), "{output}");
+    assert_eq!(listed(&node), ["intact:complete", "worse:complete"]);
+    run_ok(&node, "backup create accepted --accept-loss");
+    run_ok(&node, "backup create next --keep-last 1");
+    assert_eq!(listed(&node), ["next:complete"]);
+}
+
+#[test]
+fn new_spans_do_not_make_up_for_the_discarded_slots_of_a_cluster() {
+    let location = tempfile::tempdir().unwrap();
+    let mut layout = ClusterLayout::default().replication_factor(1);
+    layout
+        .storage_flags
+        .push(format!("--backup.url={}", file_url(location.path())));
+    let mut cluster = layout.start();
+    (1..=10).for_each(|trace| send_trace(&cluster.insert[0], trace));
+    run_ok(&cluster.storage[0], "backup create intact");
+    cluster.storage[1].kill();
+    cluster.storage[1].wipe_disk();
+    cluster.storage[1].start_again();
+    cluster.wait_in_sync();
+    cluster.wait("the lost slots are discarded", || {
+        cluster.admin_request("/cluster/repair", &json!({ "accept_loss": true }))["changed"] == true
+    });
+    cluster.wait("no spans count as missing", || {
+        cluster.select[0].get("/select/logsql/query?query=*").0 == 200
+    });
+    (11..=30).for_each(|trace| send_trace(&cluster.insert[0], trace));
+    cluster.wait_until_rebalanced();
+
+    let node = &cluster.storage[0];
+    let output = run_ok(node, "backup create worse --keep-last 1");
+    assert!(output.contains("the spans of lost slots were discarded"), "{output}");
+    assert_eq!(listed(node), ["intact:complete", "worse:complete"]);
+    run_ok(node, "backup create accepted --keep-last 1 --accept-loss");
+    assert_eq!(listed(node), ["accepted:complete"]);
 }
 
 #[test]

@@ -19,6 +19,7 @@ pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> 
         | ClusterCommand::ReportExplicitFlags { .. }
         | ClusterCommand::ReportLifecycle { .. }
         | ClusterCommand::SetPendingDiskLimit { .. }
+        | ClusterCommand::RecordLosses(_)
         // A node has missed a write, and another node stores a hint for it.
         | ClusterCommand::MarkStale { .. }
         | ClusterCommand::RegisterHintHolder { .. }

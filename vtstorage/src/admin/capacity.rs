@@ -125,8 +125,9 @@ pub(super) fn first_day_by_age(state: &ClusterState) -> Option<Date> {
     Some(tenant_days.fold(state.settings.oldest_day(today), Date::min))
 }
 
-/// Warns of the days before `kept_from`, which a disk usage limit has deleted, until their retention has ended too.
-pub(super) fn early_deletion_warning(state: &ClusterState, kept_from: Date) -> Option<String> {
+/// Warns of the days that a disk usage limit has deleted, until their retention has ended too.
+pub(super) fn early_deletion_warning(state: &ClusterState) -> Option<String> {
+    let kept_from = state.evicted_before();
     (kept_from > first_day_by_age(state)?).then(|| {
         format!(
             "the spans before {kept_from} were deleted before the end of their retention, because a disk reached its \

@@ -7,6 +7,7 @@ use axum::middleware::from_fn;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use common_cluster::LossCause;
 use common_server::access::{AccessRequirement, Permission};
 use common_server::audit::AuditContext;
 use common_server::http::count_requests;
@@ -90,6 +91,9 @@ async fn accept_damage(
     let (lost, repairable): (Vec<_>, Vec<_>) = engine.corrupt_parts().into_iter().partition(is_lost);
     audit.add_detail("damaged_parts", lost.len());
     if !lost.is_empty() {
+        if let Err(error) = engine.record_loss(LossCause::DiscardedDamage).await {
+            return operation_response("accept_damage", Err(error));
+        }
         tracing::warn!(
             parts = lost.len(),
             "data loss accepted: the damaged data no longer counts as missing"

@@ -167,7 +167,7 @@ impl SettingsApi {
             retention_seconds: state.settings.retention_seconds,
             trash_period_seconds: engine.trash_period().as_duration().as_secs(),
             today: state.today.map(|day| day.to_string()),
-            kept_from: state.oldest_day.to_string(),
+            kept_from: state.kept_from().to_string(),
             read_only: lifecycle_report::read_only_status(&state.downsampling, state.today),
             waiting: self.pending_changes(&state, None),
             bin: trash,
@@ -245,7 +245,7 @@ pub(super) fn settings_info(state: &ClusterState) -> ClusterSettingsInfo {
         slots: settings.slots,
         retention_seconds: settings.retention_seconds,
         today: state.today.map(|day| day.to_string()),
-        kept_from: state.oldest_day.to_string(),
+        kept_from: state.kept_from().to_string(),
         transfer_rate: transfer_rate::format(state.transfers.bytes_per_second),
         lifecycle: lifecycle_report::effective_values(state),
         read_only: lifecycle_report::read_only_status(&state.downsampling, state.today),
@@ -472,10 +472,10 @@ fn reference_day_command(
 
 fn kept_from_command(from: &str, current: &ClusterState) -> Result<ClusterCommand, InvalidSettings> {
     let from: Date = from.parse()?;
-    if from > current.oldest_day {
+    if from > current.kept_from() {
         Err(InvalidSettings::AlreadyKept {
             day: from,
-            oldest: current.oldest_day,
+            oldest: current.kept_from(),
         })
     } else {
         Ok(ClusterCommand::RestoreDaysFrom(from))

@@ -118,10 +118,7 @@ fn collect_warnings(engine: &Engine, has_pending_changes: bool) -> Vec<String> {
     warnings.extend(has_pending_changes.then(pending_changes_warning));
     warnings.extend(quota_warnings(&state.tenants));
     warnings.extend(lifecycle_warnings(&state));
-    warnings.extend(early_deletion_warning(
-        &state,
-        state.oldest_day_by_space.max(engine.evicted_before()),
-    ));
+    warnings.extend(early_deletion_warning(&state));
     warnings.extend(restore_hold_warnings(&state, engine));
     warnings.extend(bucket_warnings(&state, report.as_slice()));
     warnings

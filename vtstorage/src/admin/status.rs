@@ -221,7 +221,7 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
             &reports,
             api.rebalance_config.limits,
         ));
-        warnings.extend(capacity::early_deletion_warning(state, state.oldest_day_by_space));
+        warnings.extend(capacity::early_deletion_warning(state));
         let outage = capacity::worst_outage(state, &reports);
         warnings.extend(outage.as_ref().and_then(capacity::outage_warning));
         let verification = verification_info(state, &reports);
@@ -248,7 +248,7 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
             settings: settings_info(state),
             flags_that_differ: ineffective_flags(api.flags, state),
             waiting: pending_changes::list(state, &api.engine, None),
-            oldest_day: state.oldest_day.0,
+            oldest_day: state.kept_from().0,
             bin: trash::describe_cluster_trash(state, &api.engine),
             old_days: lifecycle_summary(state),
             restore: api.restore.summary.clone(),

@@ -1,12 +1,16 @@
 //! Finds the *degraded* backups: those that lack data that an earlier backup has, for a reason other than the normal
 //! lifecycle. They expire nothing, and `latest` does not select them. This module does no I/O.
 //!
+//! New spans can hide a loss from the span counts. So a backup is also degraded if the deployment has recorded a loss
+//! since the earlier one, or if its data does not descend from that one.
+//!
 //! The result is computed from the existing records and is not stored. So a loss stops counting when the better
 //! backups are deleted, or when the lost days would have left the retention anyway.
 
 use super::contents::BackupContents;
 use super::format::BackupRecord;
 use super::location::StoredBackup;
+use common_cluster::LossCause;
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_server::api::backups::BackupState;
@@ -28,6 +32,10 @@ pub(super) enum Shortfall {
     LostSlots(usize),
     #[error("its data of {0} is damaged")]
     DamagedDay(Date),
+    #[error("{0} in between")]
+    RecordedLoss(LossCause),
+    #[error("its data does not descend from that backup, as after a restore of an earlier one")]
+    Diverged,
     #[error("it has no span counts, because a node had restarted or ran an earlier release")]
     NotCounted,
     #[error("it is empty or less than half the size")]
@@ -51,7 +59,7 @@ pub(super) fn find_degraded(history: &[&StoredBackup]) -> BTreeMap<String, Degra
             baseline = index;
         }
         let degradation = (baseline..index).find_map(|earlier| {
-            // New spans can hide a loss from the counts, so lost slots still matter after they were discarded.
+            // A cluster with members of release 0.7.0 does not record that it has discarded lost slots.
             let later = history[earlier + 1..=index].iter();
             let lost_slots = later.map(|later| later.record.lost_slots).max().unwrap_or(0);
             let shortfall = compare(&history[earlier].record, &backup.record, lost_slots)?;
@@ -67,9 +75,9 @@ pub(super) fn find_degraded(history: &[&StoredBackup]) -> BTreeMap<String, Degra
     degraded
 }
 
-/// Returns the last complete backup before each shortening of a retention, for as long as its own retention would have
-/// kept the deleted spans. Even a confirmed change may have been a mistake.
-pub(super) fn find_before_shorter_retention(history: &[&StoredBackup]) -> Vec<String> {
+/// Returns the last complete backup before each deletion by a shorter retention, a disk limit or a quota, for as long as
+/// its own retention would have kept the deleted spans. The operator has chosen these, so they degrade no backup.
+pub(super) fn find_before_early_deletion(history: &[&StoredBackup]) -> Vec<String> {
     let degraded = find_degraded(history);
     let accepted = history
         .iter()
@@ -84,7 +92,9 @@ pub(super) fn find_before_shorter_retention(history: &[&StoredBackup]) -> Vec<St
     let mut names = Vec::new();
     for ((older, before), (newer, after)) in sound.iter().zip(sound.iter().skip(1)) {
         let was_deleted_early = |tenant, day| {
-            !before.has_expired(tenant, day, now) && after.has_expired(tenant, day, comparison_time(&newer.record))
+            let is_deleted = after.has_expired(tenant, day, comparison_time(&newer.record))
+                || was_evicted(before, after, tenant, day);
+            is_deleted && !before.has_expired(tenant, day, now)
         };
         if before
             .days
@@ -128,10 +138,26 @@ fn compare(older: &BackupRecord, newer: &BackupRecord, lost_slots: usize) -> Opt
         lost_slots
     };
     let by_slots = (lost_slots > older.lost_slots).then_some(Shortfall::LostSlots(lost_slots));
-    let damaged_day = newer.damaged_days.difference(&older.damaged_days).next();
+    let has_more_damage = newer.damaged_parts > older.damaged_parts;
+    let mut damaged_days = newer.damaged_days.iter();
+    let damaged_day = damaged_days.rfind(|day| has_more_damage || !older.damaged_days.contains(day));
+    let has_retained_spans = match &older.contents {
+        Some(contents) => contents.has_retained_spans(now),
+        None => !is_past_retention,
+    };
     by_counts
         .or(by_slots)
         .or(damaged_day.copied().map(Shortfall::DamagedDay))
+        .or(find_uncounted_loss(older, newer).filter(|_| has_retained_spans))
+}
+
+/// Returns a reason why `newer` may lack spans of `older`, whatever their counts are.
+fn find_uncounted_loss(older: &BackupRecord, newer: &BackupRecord) -> Option<Shortfall> {
+    if let Some(loss) = newer.losses.events.difference(&older.losses.events).next() {
+        return Some(Shortfall::RecordedLoss(loss.cause));
+    }
+    let backups_begun = |record: &BackupRecord| record.losses.backups_begun_by(&older.deployment);
+    (backups_begun(newer) < backups_begun(older)).then_some(Shortfall::Diverged)
 }
 
 fn find_missing_spans(
@@ -154,6 +180,10 @@ fn find_missing_spans(
                 continue;
             }
             expected += spans;
+            if after.has_evicted_since(before, *day) {
+                // Whatever the day has now arrived after its eviction.
+                continue;
+            }
             if let Some(remaining) = after.days.get(day).and_then(|tenants| tenants.get(tenant)) {
                 found += spans.min(remaining);
             } else if after.cold_days.contains_key(day) && !after.has_expired(*tenant, *day, now) {
@@ -198,7 +228,7 @@ fn was_evicted(before: &BackupContents, after: &BackupContents, tenant: TenantId
     let quotas = before.quotas.get(&tenant).zip(after.quotas.get(&tenant));
     let by_quota = quotas.is_some_and(|(old, new)| new.max_bytes >= old.max_bytes && day < new.first_day);
     // The space for spans can shrink by accident under an unchanged limit, so only gradual eviction is normal.
-    let is_oldest = after.days.keys().next().is_some_and(|first| day < *first);
+    let is_oldest = after.has_evicted_since(before, day) || after.days.keys().next().is_some_and(|first| day < *first);
     let is_gradual = is_oldest && 2 * after.days.len() >= before.days.len();
     let by_disk_limit = before.has_disk_limit && after.has_disk_limit && after.cold_days.is_empty() && is_gradual;
     after.tenant_retention_seconds(tenant) >= before.tenant_retention_seconds(tenant) && (by_quota || by_disk_limit)
@@ -212,6 +242,18 @@ fn has_expired(day: Date, retention_seconds: u64, now: u64) -> bool {
 impl BackupContents {
     fn has_expired(&self, tenant: TenantId, day: Date, now: u64) -> bool {
         has_expired(day, self.tenant_retention_seconds(tenant), now)
+    }
+
+    fn has_evicted_since(&self, before: &Self, day: Date) -> bool {
+        (before.evicted_before..self.evicted_before).contains(&day)
+    }
+
+    /// True if some spans, also in tiered storage, are still within their retention.
+    fn has_retained_spans(&self, now: u64) -> bool {
+        let mut local = self.days.iter();
+        let mut cold = self.cold_days.keys();
+        local.any(|(day, tenants)| tenants.keys().any(|tenant| !self.has_expired(*tenant, *day, now)))
+            || cold.any(|day| !has_expired(*day, self.longest_retention_seconds(), now))
     }
 
     fn tenant_retention_seconds(&self, tenant: TenantId) -> u64 {

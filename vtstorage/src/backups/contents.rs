@@ -4,7 +4,7 @@
 use super::error::BackupError;
 use super::service::BackupService;
 use crate::snapshots::SnapshotView;
-use common_cluster::{ClusterState, ErasureId, ErasureStage, Extent, NodeId, QuotaAction, plan_reads};
+use common_cluster::{ClusterState, ErasureId, ErasureStage, Extent, LossRegistry, NodeId, QuotaAction, plan_reads};
 use common_model::date::Date;
 use common_model::erasure::ErasureTarget;
 use common_model::ids::TenantId;
@@ -22,8 +22,12 @@ pub(super) struct NodeContents {
     pub(super) spans: BTreeMap<Date, u64>,
     /// The days with data that was quarantined, or that a restore had skipped.
     pub(super) damaged_days: BTreeSet<Date>,
+    /// The number of quarantined parts on these days.
+    pub(super) damaged_parts: usize,
     /// Of the whole cluster.
     pub(super) lost_slots: usize,
+    /// Those of the whole cluster, and this node's own.
+    pub(super) losses: LossRegistry,
     /// Counts only the spans for which queries would read this node.
     pub(super) share: BackupContents,
 }
@@ -39,6 +43,8 @@ pub(super) struct BackupContents {
     pub(super) tenant_retention_days: BTreeMap<TenantId, u32>,
     /// True if a disk limit may delete the oldest days.
     pub(super) has_disk_limit: bool,
+    /// A disk limit has evicted the days before this one.
+    pub(super) evicted_before: Date,
     /// The tenants whose quota may delete their oldest days.
     pub(super) quotas: BTreeMap<TenantId, EvictingQuota>,
     pub(super) removed_by_downsampling: BTreeMap<Date, u64>,
@@ -66,6 +72,7 @@ impl BackupContents {
             days,
             retention_seconds: state.settings.retention_seconds,
             has_disk_limit,
+            evicted_before: state.evicted_before(),
             ..Self::default()
         };
         let first_day = state.first_day_visible_to_any();
@@ -145,6 +152,7 @@ impl BackupService {
     pub(super) async fn count_snapshot(&self, snapshot: SnapshotView) -> Result<NodeContents, BackupError> {
         let extent = counted_extent(&snapshot.state, self.metadata.node_id());
         let has_disk_limit = self.engine.has_disk_limit();
+        let losses = self.with_own_losses(&snapshot.state);
         let finder = self.engine.block_finder();
         let counter = self.span_counter.clone();
         let counted = background::run(move || {
@@ -154,14 +162,27 @@ impl BackupService {
                 finder.report_unreadable(block, error);
                 damaged_days.insert(block.day);
             });
+            let first_day = state.first_day_visible_to_any();
+            let corrupt_parts = checkpoint.corrupt_parts.iter();
             Ok(NodeContents {
                 spans: checkpoint.view.spans_by_day(),
-                damaged_days: damaged_days.split_off(&state.first_day_visible_to_any()),
+                damaged_days: damaged_days.split_off(&first_day),
+                damaged_parts: corrupt_parts.filter(|part| part.day >= first_day).count(),
                 lost_slots: count_lost_slots(&state),
+                losses,
                 share: BackupContents::new(&state, days, has_disk_limit),
             })
         });
         Ok(counted.await?)
+    }
+
+    /// Returns the losses in `state`, and those of this node that its cluster may not have imported yet.
+    pub(super) fn with_own_losses(&self, state: &ClusterState) -> LossRegistry {
+        let mut losses = state.losses.clone();
+        if let Some(local) = self.metadata.pending_import() {
+            losses.merge(&local.losses);
+        }
+        losses
     }
 }
 

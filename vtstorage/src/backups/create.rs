@@ -6,6 +6,7 @@ use super::format::{BackedUpNode, BackupRecord, NodeManifest, ObjectName};
 use super::location::BackupCatalog;
 use super::service::BackupService;
 use crate::lifecycle::random_u64;
+use common_cluster::{ClusterCommand, FeatureLevel, LossRegistry};
 use common_model::time::UnixNanos;
 use common_plan::query::natural_order::compare_natural;
 use common_server::api::backups::BackupInfo;
@@ -26,6 +27,7 @@ impl BackupService {
             Some(failed) if !has_damaged_uploads(&location.catalog().await?, &failed.id) => failed.id.clone(),
             _ => format!("{:016x}", random_u64()),
         };
+        self.record_begun_backup(&deployment).await?;
         // A restore of this backup needs the copies of the requests that are still in progress.
         let state = self.metadata.require_state()?;
         self.export_erasures(&state.erasures).await?;
@@ -38,6 +40,20 @@ impl BackupService {
         };
         self.store_record(name, &record, previous.as_ref()).await?;
         Ok(record.to_info(name))
+    }
+
+    /// Marks the data before its snapshot is taken. Data without the mark comes from an earlier backup or volume.
+    async fn record_begun_backup(&self, deployment: &str) -> Result<(), BackupError> {
+        let state = self.metadata.newest_state().await?;
+        if state.level < FeatureLevel::DURABILITY {
+            return Ok(());
+        }
+        let count = state.losses.backups_begun_by(deployment).saturating_add(1);
+        let losses = LossRegistry {
+            backups_begun: [(deployment.to_owned(), count)].into(),
+            ..LossRegistry::default()
+        };
+        Ok(self.metadata.commit(ClusterCommand::RecordLosses(losses)).await?)
     }
 
     /// Completes a backup, after checking that the manifests cover all nodes at one moment.
@@ -72,16 +88,24 @@ impl BackupService {
         let counted: Vec<_> = manifests.into_iter().filter_map(|manifest| manifest.contents).collect();
         let is_fully_counted = counted.len() == nodes.len();
         let damaged_days = counted.iter().flat_map(|node| &node.damaged_days).copied().collect();
-        let lost_slots = match counted.first() {
-            Some(node) => node.lost_slots,
-            None => count_lost_slots(&*self.metadata.require_state()?),
+        let damaged_parts = counted.iter().map(|node| node.damaged_parts).sum();
+        let (lost_slots, mut losses) = if let Some(node) = counted.first() {
+            (node.lost_slots, LossRegistry::default())
+        } else {
+            let state = self.metadata.require_state()?;
+            (count_lost_slots(&state), self.with_own_losses(&state))
         };
+        for node in &counted {
+            losses.merge(&node.losses);
+        }
         let contents = counted.into_iter().map(|node| node.share).reduce(BackupContents::merge);
         let record = BackupRecord {
             nodes,
             contents: contents.filter(|_| is_fully_counted),
             lost_slots,
             damaged_days,
+            damaged_parts,
+            losses,
             accepts_loss,
             ..backup.record.clone()
         };

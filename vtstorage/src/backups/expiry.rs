@@ -1,6 +1,6 @@
 //! Selects the backups that an expiry policy deletes. This module does no I/O.
 
-use super::comparison::{find_before_shorter_retention, find_degraded};
+use super::comparison::{find_before_early_deletion, find_degraded};
 use super::location::{BackupCatalog, StoredBackup};
 use common_server::api::backups::{BackupDeleteRequest, BackupDeleteResult, BackupState};
 use std::collections::BTreeSet;
@@ -81,18 +81,18 @@ pub(super) fn plan_expiry(
             ));
         } else {
             expired = policy.expired(&history, |name| !degraded.contains_key(name));
-            let held_back = find_before_shorter_retention(&history);
+            let held_back = find_before_early_deletion(&history);
             if !held_back.is_empty() {
                 for name in extract_evidence(&history, &newest.name, &held_back, &mut expired) {
                     plan.warnings.push(format!(
-                        "{name} is kept as the record of a shorter retention, while an earlier backup is held back"
+                        "{name} is kept as the record of an early deletion, while an earlier backup is held back"
                     ));
                 }
             }
             for name in expired.extract_if(.., |name| held_back.contains(name)) {
                 plan.warnings.push(format!(
-                    "{name} is held back, because it has spans that a shorter retention has deleted since. It expires \
-                     when they would have, or with `vtctl backup delete {name}`"
+                    "{name} is held back, because it has spans that a shorter retention, a disk limit or a quota has \
+                     deleted since. It expires when they would have, or with `vtctl backup delete {name}`"
                 ));
             }
         }

@@ -5,7 +5,7 @@ use super::contents::{BackupContents, NodeContents};
 use super::error::BackupError;
 use crate::snapshots::{DATA_DIR, META_DIR, SnapshotManifest, SnapshotName};
 use bytes::Bytes;
-use common_cluster::ErasureId;
+use common_cluster::{ErasureId, LossRegistry};
 use common_model::date::Date;
 use common_model::erasure::sha256;
 use common_model::time::UnixNanos;
@@ -47,6 +47,12 @@ pub(super) struct BackupRecord {
     /// The days of which some node had damaged data.
     #[serde(default)]
     pub(super) damaged_days: BTreeSet<Date>,
+    /// The number of quarantined parts on these days.
+    #[serde(default)]
+    pub(super) damaged_parts: usize,
+    /// What the deployment had lost by the time of the snapshots.
+    #[serde(default)]
+    pub(super) losses: LossRegistry,
     /// True if the operator has accepted that earlier backups may have more data.
     #[serde(default)]
     pub(super) accepts_loss: bool,

@@ -1,7 +1,7 @@
 //! Resolves the name `latest`, and describes backups in relation to each other. Both work on *lineages*: a deployment
 //! together with those that it has taken over.
 
-use super::comparison::{find_before_shorter_retention, find_degraded};
+use super::comparison::{find_before_early_deletion, find_degraded};
 use super::error::BackupError;
 use super::location::{BackupCatalog, BackupLocation, StoredBackup};
 use common_server::api::backups::{BackupInfo, BackupState};
@@ -18,9 +18,9 @@ impl BackupLocation {
         check_ambiguity(&catalog, &lineages)?;
         for older in lineages
             .iter()
-            .flat_map(|lineage| find_before_shorter_retention(&catalog.history(lineage)))
+            .flat_map(|lineage| find_before_early_deletion(&catalog.history(lineage)))
         {
-            tracing::warn!(%older, selected = %newest.name, "an older backup has spans that a shorter retention has deleted");
+            tracing::warn!(%older, selected = %newest.name, "an older backup has spans that were deleted before the end of their retention");
         }
         let newer = catalog
             .backups

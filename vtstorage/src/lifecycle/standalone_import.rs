@@ -1,7 +1,7 @@
 //! Imports the lifecycle state of a formerly standalone store into its cluster. The retention is not part of this,
 //! because the cluster is created with it.
 //!
-//! Each part is removed from the local record only after the cluster has it, and importing it twice has no effect. So
+//! A part is removed from the local record only after the cluster has it, and importing it twice has no effect. So
 //! the import can be interrupted at any point.
 
 use super::metadata_store::{MetadataError, MetadataStore};
@@ -42,6 +42,7 @@ impl BackgroundJob for StandaloneImportJob {
 impl StandaloneImportJob {
     async fn import(&self, local: &ClusterState, state: &ClusterState) -> Result<(), MetadataError> {
         let tenants_result = self.import_tenants(local, state).await;
+        self.import_losses(local, state).await?;
         self.import_backup_owner(local, state).await?;
         // Downsampling precedes tiering, because a cold variant without its record would be dropped. Erasures come
         // last, because they would count as done without the cold partitions.
@@ -65,6 +66,16 @@ impl StandaloneImportJob {
         }
         let remove = |local: &mut ClusterState| local.tenants = Arc::default();
         Ok(self.engine.edit_standalone_state(remove).await?)
+    }
+
+    /// Also passes on what the node loses as a member, so that the record outlives the node. The local record stays,
+    /// because a backup may combine it with a cluster state from before the import.
+    async fn import_losses(&self, local: &ClusterState, state: &ClusterState) -> Result<(), MetadataError> {
+        if state.level < FeatureLevel::DURABILITY || !state.losses.clone().merge(&local.losses) {
+            return Ok(());
+        }
+        let command = ClusterCommand::RecordLosses(local.losses.clone());
+        self.metadata.commit(command).await
     }
 
     /// The cluster continues the store's backups, unless it has already written to the location under its own id.

@@ -100,6 +100,8 @@ impl ClusterCommand {
             Self::RaiseLevel { .. } => true,
             // The first key is never replaced, and a node that has received it keeps it.
             Self::ShareKey { .. } => true,
+            // What it records has already happened.
+            Self::RecordLosses(_) => true,
         }
     }
 }

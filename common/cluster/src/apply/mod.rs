@@ -8,6 +8,7 @@ pub(super) mod downsampling;
 mod erasures;
 mod late_commit;
 mod loss_acceptance;
+mod losses;
 mod members_key;
 mod readers;
 mod remote_write_lease;
@@ -71,6 +72,7 @@ impl ClusterState {
             tiering::reconcile(self, &events);
             tiering_after_loss::reconcile(self, &events);
             verification::reconcile(self, &events);
+            losses::reconcile(self, command, &events);
             self.version += 1;
         }
         if events.iter().any(|event| matches!(event, ClusterEvent::Placed(_))) {
@@ -253,6 +255,7 @@ fn apply_rebalancing_or_upgrade(
         ClusterCommand::NextEpoch { epoch } => next_epoch(state, *epoch),
         ClusterCommand::RaiseLevel { level, members } => raise_level(state, *level, members),
         ClusterCommand::ShareKey { key, enforced } => Ok(members_key::share(state, key, *enforced)),
+        ClusterCommand::RecordLosses(losses) => Ok(event_if(state.losses.merge(losses), ClusterEvent::LossesRecorded)),
         // All other commands are handled by the caller.
         _ => Ok(Vec::new()),
     }

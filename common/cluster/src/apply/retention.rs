@@ -129,12 +129,17 @@ fn set_oldest_day_by_space(state: &mut ClusterState, day: Date) -> Vec<ClusterEv
 /// Applies `change` to every trash, to age or empty it.
 pub(super) fn update_trash(state: &mut ClusterState, change: impl Fn(&mut TrashState)) -> Vec<ClusterEvent> {
     let before = state.trash.clone();
+    let stored_from = state.first_stored_day();
     let mut tenants = TenantOverrides::clone(&state.tenants);
     change(&mut state.trash);
     tenants.update_trash(change);
     let is_changed = !set_tenants(state, tenants).is_empty() || state.trash != before;
     if is_changed {
         prune_history(state);
+    }
+    let evicted_before = state.first_stored_day().min(state.oldest_day_by_space);
+    if evicted_before > stored_from && state.level >= FeatureLevel::DURABILITY {
+        state.losses.evicted_before = state.losses.evicted_before.max(evicted_before);
     }
     event_if(is_changed, ClusterEvent::FirstStoredDay(state.first_stored_day()))
 }

@@ -2,9 +2,9 @@
 
 use crate::{
     BackupOwnerChange, ClusterId, ClusterSettings, CountdownTick, DiskLimit, DownsamplingChange, ErasureChange,
-    ExplicitFlags, FeatureLevel, LifecycleFlags, MembersKey, NewMember, NodeId, NodeWeight, PartitionReopening,
-    PendingDiskLimit, ReaderAssignment, RemoteWriteLease, ResolvedFlags, SlotOwners, SlotSet, SlownessChange,
-    SplitBrainBranch, TenantChange, TieringChange, TransferSpec, VerificationChange,
+    ExplicitFlags, FeatureLevel, LifecycleFlags, LossRegistry, MembersKey, NewMember, NodeId, NodeWeight,
+    PartitionReopening, PendingDiskLimit, ReaderAssignment, RemoteWriteLease, ResolvedFlags, SlotOwners, SlotSet,
+    SlownessChange, SplitBrainBranch, TenantChange, TieringChange, TransferSpec, VerificationChange,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -275,6 +275,8 @@ pub enum ClusterCommand {
     RequestReclaim,
     /// The node has no such spans left, according to the state of this version.
     ReportReclaimed { node: NodeId, version: u64 },
+    /// Merges these records into [`crate::ClusterState::losses`].
+    RecordLosses(LossRegistry),
 }
 
 impl ClusterCommand {
@@ -321,7 +323,8 @@ impl ClusterCommand {
             Self::RequestLossAcceptance
             | Self::ReportCopiesFetched { .. }
             | Self::RequestReclaim
-            | Self::ReportReclaimed { .. } => FeatureLevel::DURABILITY,
+            | Self::ReportReclaimed { .. }
+            | Self::RecordLosses(_) => FeatureLevel::DURABILITY,
             Self::Init { .. }
             | Self::AddMember(_)
             | Self::UpdateMember { .. }

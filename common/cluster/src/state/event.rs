@@ -129,6 +129,8 @@ pub enum ClusterEvent {
     LossAcceptanceChanged,
     /// Reclaiming space was requested, or a node has finished it.
     ReclaimChanged,
+    /// The record of losses has grown.
+    LossesRecorded,
     /// An event from a leader of a later release that this release does not know.
     #[serde(untagged)]
     Newer(serde_json::Value),

@@ -38,7 +38,8 @@ impl FeatureLevel {
     pub const SAFE_RESTORES: Self = Self(12);
     /// Replicas are verified, and the rate of transfers is a cluster setting.
     pub const VERIFICATION: Self = Self(13);
-    /// Copies of lost spans are fetched before the loss is accepted, and a request to reclaim space is replicated.
+    /// Copies of lost spans are fetched before the loss is accepted. The state records losses, evictions and requests to
+    /// reclaim space.
     pub const DURABILITY: Self = Self(14);
     /// The highest level that this binary supports.
     pub const NEWEST: Self = Self::DURABILITY;

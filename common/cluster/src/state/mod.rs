@@ -11,6 +11,7 @@ pub(super) mod flag_setting;
 pub(super) mod holders;
 pub(super) mod lifecycle;
 pub(super) mod loss_acceptance;
+pub(super) mod losses;
 pub(super) mod member;
 pub(super) mod members_key;
 pub(super) mod pending;
@@ -38,6 +39,7 @@ use common_model::date::Date;
 use common_model::ids::Epoch;
 use downsampling::DownsamplingState;
 use erasure::ErasureRegistry;
+use losses::LossRegistry;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -234,6 +236,9 @@ pub struct ClusterState {
     /// Only visible to storage nodes.
     #[serde(default, skip_serializing_if = "VerificationState::is_empty")]
     pub verification: VerificationState,
+    /// Only visible to storage nodes.
+    #[serde(default, skip_serializing_if = "LossRegistry::is_empty")]
+    pub losses: LossRegistry,
 }
 
 impl ClusterState {
@@ -267,6 +272,7 @@ impl ClusterState {
             readers: ReaderAssignment::default(),
             backup_owner: BackupOwner::default(),
             verification: VerificationState::default(),
+            losses: LossRegistry::default(),
         }
     }
 

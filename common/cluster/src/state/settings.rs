@@ -31,9 +31,13 @@ impl ClusterSettings {
         oldest.saturating_add(self.days_kept())
     }
 
+    /// Returns the retention period in days, rounded up.
+    pub(crate) fn retention_days(&self) -> u32 {
+        u32::try_from(self.retention_seconds.div_ceil(SECONDS_PER_DAY)).unwrap_or(u32::MAX)
+    }
+
     fn days_kept(&self) -> u32 {
-        let days = u32::try_from(self.retention_seconds.div_ceil(SECONDS_PER_DAY)).unwrap_or(u32::MAX);
-        days.saturating_add(DAYS_AFTER_RETENTION)
+        self.retention_days().saturating_add(DAYS_AFTER_RETENTION)
     }
 }
 

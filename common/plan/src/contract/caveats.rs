@@ -103,7 +103,8 @@ impl QueryCaveats {
         }
     }
 
-    fn out_of_scope(&self) -> BTreeSet<String> {
+    /// Returns the messages from [`Self::add_out_of_scope`].
+    pub fn out_of_scope(&self) -> BTreeSet<String> {
         self.0.out_of_scope.lock().clone()
     }
 

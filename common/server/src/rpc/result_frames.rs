@@ -58,6 +58,7 @@ pub fn write_caveats(caveats: &QueryCaveats, end: &mut AnswerEnd) {
     end.reads_sampling_settings = true;
     end.reads_matches_overlap = true;
     end.partial_cause = caveats.recorded_causes();
+    end.out_of_scope.extend(caveats.out_of_scope());
     for (trace, stored_spans) in caveats.truncated_traces() {
         let trace_id = Bytes::copy_from_slice(&trace.0);
         end.truncated_traces.push(TruncatedTrace { trace_id, stored_spans });
@@ -84,6 +85,9 @@ fn read_caveats(end: &AnswerEnd, context: &QueryContext) -> Result<(), QueryErro
         let id = <[u8; 16]>::try_from(&truncated.trace_id[..]);
         let id = id.map_err(|_| invalid_response("the id of a truncated trace does not have 16 bytes"))?;
         caveats.add_truncated_trace(TraceId(id), truncated.stored_spans);
+    }
+    for message in &end.out_of_scope {
+        caveats.add_out_of_scope(message);
     }
     for caveat in &end.caveats {
         // A node of a later release may have further reasons.

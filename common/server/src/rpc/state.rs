@@ -78,6 +78,7 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         erasures: _,
         backup_owner: _,
         verification: _,
+        losses: _,
         tenants,
         downsampling,
         tiering: bucket,
@@ -207,6 +208,7 @@ fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFra
         erasures: Default::default(),
         backup_owner: Default::default(),
         verification: Default::default(),
+        losses: Default::default(),
         tenants: tenants_from_proto(&state.tenants).into(),
         tiering: TieringState {
             bucket_only_before: Date(state.bucket_only_before),

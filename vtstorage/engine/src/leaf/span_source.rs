@@ -13,7 +13,7 @@ use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::otlp::ResourceCache;
-use common_model::time::TimeRange;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::{QueryPlan, QueryShape};
 use futures::stream::{self, StreamExt};
@@ -70,6 +70,25 @@ fn view_for_plan(
     }
     engine.record_query_start();
     engine.tenant_view(plan.tenant, required_time_range(plan), extent)
+}
+
+/// Adds a caveat if the time range starts on a day that was evicted. It fails no count, because the operator has chosen
+/// the limit. Must be called after the view is taken, which an eviction may precede by a moment.
+fn report_evicted_days(engine: &Engine, plan: &QueryPlan, requested_start: UnixNanos, context: &QueryContext) {
+    // These have no time range that a user chose, or list each day that exists.
+    if matches!(
+        plan.shape,
+        QueryShape::TracesById(_) | QueryShape::Catalog(_) | QueryShape::Usage(_)
+    ) {
+        return;
+    }
+    let first_day = engine.evicted_before(plan.tenant);
+    if requested_start < first_day.start() {
+        context.caveats().add_out_of_scope(&format!(
+            "the result is complete only from {first_day} on: a disk limit or a quota has deleted earlier spans \
+             before the end of their retention"
+        ));
+    }
 }
 
 fn build_query(
@@ -135,6 +154,7 @@ impl Leaf<'_> {
         context: QueryContext,
     ) -> Result<PreparedLeafQuery, QueryError> {
         let corruption = CorruptionFlag::default();
+        let requested_start = plan.range.start;
         if !context.is_for_erasure() {
             plan.range = self.0.visible_range(plan.tenant, plan.range);
         }
@@ -144,6 +164,7 @@ impl Leaf<'_> {
         if is_incomplete {
             corruption.set();
         }
+        report_evicted_days(self.0, &plan, requested_start, &context);
         // A query with an empty extent only checks that this node is reachable.
         if !extent.ranges.is_empty() || matches!(plan.shape, QueryShape::Usage(_)) {
             charge_to_tenant(self.0, &plan, &context);
@@ -158,6 +179,7 @@ impl Leaf<'_> {
         if is_incomplete {
             mark_partial_or_fail(&context)?;
         }
+        report_evicted_days(self.0, &plan, plan.range.start, &context);
         charge_to_tenant(self.0, &plan, &context);
         Ok(PreparedLeafQuery {
             query: build_query(self.0, plan, context, view)?.with_partial_results(),

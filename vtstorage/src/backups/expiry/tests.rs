@@ -5,7 +5,7 @@ use crate::backups::contents::{BackupContents, ErasedSpans, EvictingQuota};
 use crate::backups::format::{BackedUpNode, BackupRecord, ObjectName};
 use crate::backups::latest::check_ambiguity;
 use BackupState::{Complete, Damaged, Incomplete};
-use common_cluster::ErasureId;
+use common_cluster::{DataLoss, ErasureId, LossCause};
 use common_model::date::Date;
 use common_model::ids::TenantId;
 
@@ -245,16 +245,29 @@ fn an_erasure_explains_missing_spans_only_once() {
 }
 
 #[test]
-fn a_disk_limit_explains_only_gradual_eviction() {
+fn a_disk_limit_holds_back_the_last_backup_of_a_day_and_explains_only_gradual_eviction() {
     let limited = |today: u32, first_day: u32| {
         counted(today, move |contents| {
             contents.has_disk_limit = true;
             contents.days.retain(|day, _| *day >= Date(first_day));
         })
     };
-    assert_eq!(expired_by_newest(&[limited(100, 90), limited(101, 92)]), "100");
-    assert_eq!(expired_by_newest(&[limited(100, 90), limited(101, 100)]), "");
-    assert_eq!(expired_by_newest(&[healthy(100), limited(101, 75)]), "");
+    let until = |today| [limited(99, 90), limited(100, 90), limited(today, 92)];
+    assert_eq!(expired_by_newest(&until(101)), "99");
+    assert_eq!(expired_by_newest(&until(121)), "99");
+    assert_eq!(expired_by_newest(&until(122)), "99 100");
+    assert_eq!(
+        expired_by_newest(&[limited(99, 90), limited(100, 90), limited(101, 100)]),
+        ""
+    );
+    assert_eq!(expired_by_newest(&[healthy(99), healthy(100), limited(101, 75)]), "");
+
+    let mut with_late_spans = limited(101, 90);
+    with_late_spans.contents.as_mut().unwrap().evicted_before = Date(92);
+    assert_eq!(
+        expired_by_newest(&[limited(99, 90), limited(100, 90), with_late_spans]),
+        "99"
+    );
 }
 
 #[test]
@@ -268,12 +281,17 @@ fn a_quota_explains_the_days_that_it_evicts_unless_it_is_new_or_lower() {
             }
         })
     };
-    assert_eq!(expired_by_newest(&[limited(100, 50, 70), limited(101, 50, 101)]), "100");
-    assert_eq!(expired_by_newest(&[limited(100, 50, 70), limited(101, 40, 75)]), "");
-    assert_eq!(expired_by_newest(&[healthy(100), limited(101, 50, 75)]), "");
+    // A degraded backup expires nothing. Otherwise, only the last backup with the evicted days is held back.
+    let after = |last| expired_by_newest(&[limited(99, 50, 70), limited(100, 50, 70), last]);
+    assert_eq!(after(limited(101, 50, 101)), "99");
+    assert_eq!(after(limited(101, 40, 75)), "");
+    assert_eq!(
+        expired_by_newest(&[healthy(99), healthy(100), limited(101, 50, 75)]),
+        ""
+    );
     let mut with_loss = limited(101, 50, 90);
     set_spans(with_loss.contents.as_mut().unwrap(), TENANT, 0);
-    assert_eq!(expired_by_newest(&[limited(100, 50, 70), with_loss]), "");
+    assert_eq!(after(with_loss), "");
 }
 
 #[test]
@@ -320,6 +338,54 @@ fn discarded_slots_hold_back_expiry_even_if_new_spans_make_up_the_counts() {
         assert_eq!(expired_by_newest(&[good.clone(), damaged.clone(), healthy(102)]), "");
         assert_eq!(expired_by_newest(&[good, damaged.clone(), healthy(131)]), "100 101");
     }
+}
+
+#[test]
+fn a_recorded_loss_holds_back_expiry_until_it_is_accepted_or_past_the_retention() {
+    let after_losses = |today, count| {
+        let cause = LossCause::DiscardedSlots;
+        let mut record = healthy(today);
+        record.losses.events.extend((0..count).map(|id| DataLoss { cause, id }));
+        record
+    };
+    assert_eq!(expired_by_newest(&[healthy(100), after_losses(101, 1)]), "");
+    assert_eq!(expired_by_newest(&[healthy(100), after_losses(130, 1)]), "");
+    assert_eq!(expired_by_newest(&[healthy(100), after_losses(131, 1)]), "100");
+    let accepted = BackupRecord {
+        accepts_loss: true,
+        ..after_losses(101, 1)
+    };
+    let after_acceptance = |last| expired_by_newest(&[healthy(100), accepted.clone(), last]);
+    assert_eq!(after_acceptance(after_losses(102, 1)), "100 101");
+    assert_eq!(after_acceptance(after_losses(102, 2)), "");
+}
+
+#[test]
+fn more_damage_on_a_damaged_day_holds_back_expiry() {
+    let damaged = |today, damaged_parts| BackupRecord {
+        damaged_days: [CHANGED_DAY].into(),
+        damaged_parts,
+        ..healthy(today)
+    };
+    assert_eq!(expired_by_newest(&[damaged(100, 1), damaged(101, 1)]), "100");
+    assert_eq!(expired_by_newest(&[damaged(100, 1), damaged(101, 2)]), "");
+}
+
+#[test]
+fn a_restored_deployment_replaces_no_backup_that_is_later_than_its_origin() {
+    let backup = |deployment: &str, today, predecessors_backups| {
+        let mut record = healthy(today);
+        record.deployment = deployment.to_owned();
+        record.losses.backups_begun = [("predecessor".to_owned(), predecessors_backups)].into();
+        record
+    };
+    let restored_from = |number| {
+        let originals = [backup("predecessor", 99, 1), backup("predecessor", 100, 2)];
+        expired_by_newest(&[&originals[..], &[backup("own", 101, number)]].concat())
+    };
+    assert_eq!(restored_from(2), "99 100");
+    assert_eq!(restored_from(1), "");
+    assert_eq!(restored_from(0), "");
 }
 
 #[test]

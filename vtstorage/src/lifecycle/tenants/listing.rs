@@ -25,7 +25,7 @@ pub(super) fn tenants_response(
         TenantPolicyInfo {
             tenant_id: tenant.to_string(),
             retention_days: policy.retention_days,
-            kept_from: retention.first_day.to_string(),
+            kept_from: retention.first_day.max(snapshot.evicted_before).to_string(),
             spans,
             bytes,
             max_bytes: policy.max_bytes,

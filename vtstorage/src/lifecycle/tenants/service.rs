@@ -5,6 +5,7 @@ use crate::lifecycle::metadata_store::{MetadataError, MetadataStore};
 use crate::lifecycle::trash_period_for_display;
 use common_base::config::Period;
 use common_cluster::{ClusterCommand, ClusterState, DefaultRetention, TenantChange, TenantOverrides};
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use futures::future::try_join_all;
 use std::collections::BTreeMap;
@@ -27,6 +28,8 @@ pub(super) struct TenantRetentionSnapshot {
     /// The retention of tenants that do not have their own.
     pub(super) retention_seconds: u64,
     pub(super) has_replicas: bool,
+    /// See [`ClusterState::evicted_before`].
+    pub(super) evicted_before: Date,
 }
 
 impl TenantRetentionSnapshot {
@@ -36,6 +39,7 @@ impl TenantRetentionSnapshot {
             defaults: state.default_retention(),
             retention_seconds: state.settings.retention_seconds,
             has_replicas: !state.is_standalone(),
+            evicted_before: state.evicted_before(),
         }
     }
 }

@@ -8,6 +8,7 @@
 use crate::store::policy::first_days::TenantFirstDays;
 use common_cluster::{ClusterState, TenantOverrides, TenantRetention, TrashState};
 use common_model::date::Date;
+use common_model::ids::TenantId;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -17,6 +18,8 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub(crate) struct RetentionFloor {
     state: Mutex<RetentionFloorState>,
+    /// See [`ClusterState::evicted_within_retention`].
+    evicted_before: Mutex<TenantFirstDays>,
     /// True if days have moved into or out of the trash since retention was last applied.
     is_changed: AtomicBool,
     /// The first day that this node has disk space for; 0 if it has space for all.
@@ -125,8 +128,23 @@ impl RetentionFloor {
         self.set(RetentionFloorState::new(first_day, trash, tenants, today));
     }
 
+    /// Returns the day before which a tenant's spans were evicted within their retention; 0 if there is none.
+    pub(crate) fn evicted_before(&self, tenant: TenantId) -> Date {
+        self.evicted_before.lock().for_tenant(tenant)
+    }
+
+    /// Must be called before the evicted days are hidden, or a query could miss them without a caveat.
+    pub(crate) fn set_evictions(&self, state: &ClusterState) {
+        let first_day = |tenant: Option<&TenantRetention>| state.evicted_within_retention(tenant).unwrap_or_default();
+        *self.evicted_before.lock() =
+            TenantFirstDays::new(first_day(None), &state.tenants, |tenant| first_day(Some(tenant)));
+    }
+
     /// Applies the decision of a standalone store. Ignored once a cluster's decision has been applied.
     pub(crate) fn set_standalone(&self, state: &ClusterState) {
+        if !self.is_cluster_managed() {
+            self.set_evictions(state);
+        }
         self.set(RetentionFloorState {
             is_cluster_managed: false,
             standalone_retention: Some(Duration::from_secs(state.settings.retention_seconds)),

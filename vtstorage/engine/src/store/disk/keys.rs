@@ -8,7 +8,7 @@
 //! | `default` | `mtoday`, `mretention`, `mbin`, `mtenants` | legacy lifecycle records, see `standalone::migration` |
 //! | `default` | `merasures`, `mkeeping`, `mbucket` | more legacy lifecycle records |
 //! | `default` | `mspared` | day u64: while earlier partitions exist, the trash is exempt from the disk usage limits |
-//! | `default` | `mevicted_before` | day u64: a standalone store has dropped earlier partitions for a disk usage limit |
+//! | `default` | `mevicted_before` | legacy record of evicted partitions |
 //! | `default` | `mlog_mark` | number and time of the last sync marker: u64, u64 |
 //! | `default` | `mscrub` | day u32, block u32: the last block that an unfinished scrub has read; 0 if there is none |
 //! | `default` | `musage` version u8 | the large blocks with lower ids have usage records of this version: u64 |
@@ -78,7 +78,7 @@ pub(crate) const COLD_PARTITIONS: &[u8] = b"mbucket";
 pub(crate) const DISK_LIMITS: &[u8] = b"mdisk_limits";
 /// Key of the first day that a disk usage limit retained when it was confirmed.
 pub(crate) const TRASH_EXEMPT_BEFORE: &[u8] = b"mspared";
-/// Key of the day before which a standalone store has dropped partitions to meet a disk usage limit.
+/// Key of the day before which a standalone store of release 0.7.0 or earlier has evicted partitions.
 pub(crate) const EVICTED_BEFORE: &[u8] = b"mevicted_before";
 
 /// Key of the days whose full variant the store has started to delete.

@@ -5,7 +5,7 @@ use crate::store::control::background::blocking;
 use crate::store::disk::corruption_record::CorruptPart;
 use crate::store::memory::view::StoreView;
 use crate::store::policy::variants::VariantSelector;
-use common_cluster::Extent;
+use common_cluster::{Extent, LossCause};
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::TimeRange;
@@ -15,6 +15,15 @@ impl Engine {
     /// Returns the parts that are unreadable and excluded from queries.
     pub fn corrupt_parts(&self) -> Vec<CorruptPart> {
         self.inner.blocks.corruption().parts()
+    }
+
+    /// Records that spans are about to be given up, so that later backups do not replace those that have them.
+    ///
+    /// # Errors
+    /// On a disk error.
+    pub async fn record_loss(&self, cause: LossCause) -> Result<(), StorageError> {
+        let inner = self.inner.clone();
+        blocking(move || inner.record_loss(cause)).await
     }
 
     /// Returns the number of unreadable parts.
@@ -45,6 +54,12 @@ impl Engine {
     /// Accepts a WAL loss as permanent because no other replica exists. It is logged once, and no longer reported as
     /// missing.
     pub fn accept_wal_loss(&self) {
+        // A store must also start on a full disk.
+        if self.inner.blocks.corruption().has_wal_loss()
+            && let Err(error) = self.inner.record_loss(LossCause::IncompleteWal)
+        {
+            tracing::error!(%error, "cannot record the loss: later backups may replace those that have its spans");
+        }
         self.inner.blocks.corruption().accept_wal_loss();
     }
 

@@ -39,6 +39,7 @@ use common_base::memory::MemoryBudget;
 use common_cluster::{DiskCapacity, Incarnation, PendingDiskLimit, StoreStats};
 use common_macros::boxed_async;
 use common_model::date::Date;
+use common_model::ids::TenantId;
 use common_model::today::CurrentTimeBounds;
 use common_plan::contract::{BatchWrite, QueryContext, SpanSink, WriteError};
 use common_plan::schedule::QueryThreadPool;
@@ -251,9 +252,10 @@ impl Engine {
         self.inner.disk.growth_bytes()
     }
 
-    /// Returns the day before which a standalone store has deleted partitions to meet a disk usage limit.
-    pub fn evicted_before(&self) -> Date {
-        self.inner.evicted_before()
+    /// Returns the day before which a disk limit or a quota has evicted a tenant's spans within their retention; 0 if
+    /// there is none.
+    pub(crate) fn evicted_before(&self, tenant: TenantId) -> Date {
+        self.inner.retention_floor.evicted_before(tenant)
     }
 
     /// Returns the disk capacity for spans if the disk may be filled to `max_percent` percent; 0 allows filling it

@@ -203,6 +203,8 @@ impl Engine {
         let mut version = self.inner.retention_floor.followed_version.lock();
         if state.version >= *version {
             *version = state.version;
+            // First, or a query could miss the evicted days without a caveat.
+            self.inner.retention_floor.set_evictions(state);
             self.follow_retention(
                 state.oldest_day,
                 state.trash.clone(),

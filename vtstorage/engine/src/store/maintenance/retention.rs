@@ -2,7 +2,6 @@
 //! `policy::eviction` decide which ones.
 
 use crate::store::disk::compaction::CompactionReason;
-use crate::store::disk::{families, keys};
 use crate::store::inner::StoreInner;
 use crate::store::memory::view::PartitionView;
 use crate::store::policy::capacity::free_space_deficit;
@@ -11,7 +10,6 @@ use crate::store::setup::disk_space::DiskSpace;
 use common_cluster::ClusterCommand;
 use common_model::date::Date;
 use common_model::ids::TenantId;
-use rocksdb::WriteBatch;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 
@@ -208,7 +206,8 @@ impl StoreInner {
     }
 
     /// Evicts visible partitions of a standalone store. They go to the trash if that is exempt from the limits;
-    /// otherwise they are dropped, because their space is needed.
+    /// otherwise they pass through it at once, because their space is needed. The state changes before any file is
+    /// dropped, so that no query misses them without a caveat.
     fn evict_partitions(&self, days: &[Date], limits: DiskUsageLimits, disk: DiskSpace) -> Result<(), StorageError> {
         for day in days {
             tracing::warn!(
@@ -218,34 +217,14 @@ impl StoreInner {
                 limits.flag_name()
             );
         }
-        match days.last().filter(|_| self.is_trash_exempt()) {
-            Some(last) => self.apply_to_free_space(&ClusterCommand::SetOldestDay(last.saturating_add(1))),
-            None => {
-                self.drop_partitions(days)?;
-                // Afterward, because this write may need the space.
-                days.last().map_or(Ok(()), |last| self.record_eviction(*last))
-            }
-        }
-    }
-
-    fn record_eviction(&self, last: Date) -> Result<(), StorageError> {
-        if self.rocks.is_full() {
+        let Some(before) = days.last().map(|last| last.saturating_add(1)) else {
             return Ok(());
+        };
+        self.apply_to_free_space(&ClusterCommand::SetOldestDay(before))?;
+        if !self.is_trash_exempt() {
+            self.apply_to_free_space(&ClusterCommand::EmptyTrash { before })?;
         }
-        let before = self.evicted_before().max(last.saturating_add(1));
-        let mut batch = WriteBatch::default();
-        batch.put_cf(
-            &self.rocks.family(families::META)?,
-            keys::EVICTED_BEFORE,
-            keys::sequence(before.0.into()),
-        );
-        self.rocks.write(batch)
-    }
-
-    /// Returns the day before which this store has evicted partitions by itself. It is only reported to the operator.
-    pub(crate) fn evicted_before(&self) -> Date {
-        let day = self.rocks.meta_number(keys::EVICTED_BEFORE).ok();
-        day.and_then(|day| u32::try_from(day).ok()).map_or(Date::MIN, Date)
+        Ok(())
     }
 
     /// Changes the state of a standalone store. A rejection is not an error: a partition may have become cold since the

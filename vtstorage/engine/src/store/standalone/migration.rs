@@ -81,6 +81,13 @@ pub(super) fn read_separate_records(rocks: &RocksStore) -> Result<LifecycleRecor
     })
 }
 
+/// Reads the day before which release 0.7.0 or an earlier one has evicted partitions.
+pub(super) fn read_evicted_before(rocks: &RocksStore) -> Date {
+    // An unreadable record must not keep the store from opening.
+    let day = rocks.meta_number(keys::EVICTED_BEFORE).ok();
+    day.and_then(|day| u32::try_from(day).ok()).map_or(Date::MIN, Date)
+}
+
 fn read_versioned<T: Default + DeserializeOwned>(
     rocks: &RocksStore,
     key: &[u8],

@@ -19,10 +19,11 @@ use crate::store::control::standalone::StandaloneWriter;
 use crate::store::inner::StoreInner;
 use crate::store::policy::retention::IngestWindow;
 use common_cluster::{
-    ClusterCommand, ClusterState, CommandRejection, CountdownTick, DownsamplingState, STANDALONE_NODE, TrashState,
-    apply_standalone_retention,
+    ClusterCommand, ClusterState, CommandRejection, CountdownTick, DataLoss, DownsamplingState, LossCause,
+    STANDALONE_NODE, TrashState, apply_standalone_retention,
 };
 use common_model::date::Date;
+use common_model::time::UnixNanos;
 use common_model::today::{ClockEvidence, CurrentTimeBounds};
 use record::LifecycleRecord;
 use retention::{StoredRetentionState, resolve_at_startup};
@@ -52,6 +53,8 @@ impl StoreInner {
         };
         let mut state = self.state_at_startup(record);
         state.restore_hold |= is_restored;
+        let evicted_before = migration::read_evicted_before(&self.rocks);
+        state.losses.evicted_before = state.losses.evicted_before.max(evicted_before);
         let mut writer = self.standalone.writer.lock();
         writer.aged_until = (self.context.environment.uptime)();
         if *state.downsampling != DownsamplingState::default() {
@@ -149,7 +152,16 @@ impl StoreInner {
         self.commit_standalone(&mut writer, state, Durability::BestEffort)
     }
 
-    /// Changes the state without a command, to remove what a cluster has imported.
+    /// Records a loss of this store's spans.
+    pub(crate) fn record_loss(&self, cause: LossCause) -> Result<(), StorageError> {
+        // The real clock, because the id must differ from those of other nodes.
+        let id = UnixNanos::now().0;
+        self.edit_standalone_state(|state| {
+            state.losses.events.insert(DataLoss { cause, id });
+        })
+    }
+
+    /// Changes the state without a command, which also works on a cluster member.
     pub(crate) fn edit_standalone_state(&self, edit: impl FnOnce(&mut ClusterState)) -> Result<(), StorageError> {
         let mut writer = self.standalone.writer.lock();
         let mut state = ClusterState::clone(&self.standalone_state());
@@ -256,6 +268,7 @@ fn day_boundaries(state: &ClusterState) -> Vec<Date> {
         state.today.unwrap_or_default(),
         state.oldest_day,
         state.oldest_day_by_space,
+        state.losses.evicted_before,
     ];
     days.extend(state.tenants.iter().map(|(_, tenant)| tenant.first_day));
     let batches = state.trash_states().flat_map(TrashState::batches);

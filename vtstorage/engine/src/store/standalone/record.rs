@@ -5,8 +5,8 @@ use super::retention::UNLIMITED_RETENTION;
 use crate::store::disk::rocks::RocksStore;
 use crate::store::disk::{families, keys};
 use common_cluster::{
-    BackupOwner, ClusterState, DownsamplingState, ErasureRegistry, FlagSetting, TenantOverrides, TieringState,
-    TrashState,
+    BackupOwner, ClusterState, DownsamplingState, ErasureRegistry, FlagSetting, LossRegistry, TenantOverrides,
+    TieringState, TrashState,
 };
 use common_model::date::Date;
 use rocksdb::WriteBatch;
@@ -43,6 +43,9 @@ pub(super) struct LifecycleRecord {
     pub(super) tiering: Arc<TieringState>,
     #[serde(default, skip_serializing_if = "BackupOwner::is_empty")]
     pub(super) backup_owner: BackupOwner,
+    /// A cluster member records its own losses here, from where its cluster imports them.
+    #[serde(default, skip_serializing_if = "LossRegistry::is_empty")]
+    pub(super) losses: LossRegistry,
 }
 
 /// The field that every versioned JSON record has.
@@ -78,6 +81,7 @@ impl LifecycleRecord {
             downsampling: state.downsampling.clone(),
             tiering: state.tiering.clone(),
             backup_owner: state.backup_owner.clone(),
+            losses: state.losses.clone(),
         }
     }
 
@@ -95,6 +99,7 @@ impl LifecycleRecord {
             downsampling: self.downsampling,
             tiering: self.tiering,
             backup_owner: self.backup_owner,
+            losses: self.losses,
             ..ClusterState::standalone(retention, trash_period)
         }
     }
@@ -115,6 +120,7 @@ impl LifecycleRecord {
             || *self.downsampling != DownsamplingState::default()
             || self.tiering.folder.is_some()
             || !self.backup_owner.is_empty()
+            || !self.losses.is_empty()
     }
 
     /// Returns `None` for a new store, and for one that only earlier releases have opened.

@@ -5,8 +5,9 @@ use super::simulated_env::{SimulatedEnv, query_span_count, spans_over_days, visi
 use crate::leaf::Leaf;
 use crate::store::testing::*;
 use common_cluster::{Extent, TrashState};
+use common_model::date::Date;
 use common_model::ids::RequestId;
-use common_plan::contract::{QueryContext, SpanSource as _};
+use common_plan::contract::{QueryContext, SpanSource as _, collect};
 use common_plan::query::{CatalogQuery, QueryPlan, QueryResult, QueryShape};
 use futures::TryStreamExt as _;
 use std::path::Path;
@@ -218,6 +219,7 @@ async fn limit_confirmed_by_mistake_can_be_undone() {
     assert_eq!(visible_and_stored(&engine).await, (3, 6));
     engine.restore_evicted_from(TODAY - 5).await.unwrap();
     assert_contains_exactly(&engine.view(), spans_over_days(6, 500));
+    assert_eq!(caveats_from(&engine, Date::MIN).await, [""; 0]);
 }
 
 #[tokio::test]
@@ -233,6 +235,60 @@ async fn confirmed_limit_applies_to_trash_once_its_first_evictions_have_expired(
     write(&engine, message("shop", spans(9_000, 500, 4))).await.unwrap();
     engine.force_flush().await.unwrap();
     assert_eq!(visible_and_stored(&engine).await, (2, 2));
+}
+
+/// Returns the caveats of a query that starts on `day`.
+async fn caveats_from(engine: &Engine, day: Date) -> Vec<String> {
+    let mut plan = all_spans_query();
+    plan.range.start = day.start();
+    let context = QueryContext::unlimited();
+    collect(engine, plan, context.clone()).await.unwrap();
+    assert_eq!(context.caveats().missing_data_cause(), None, "counts must not fail");
+    context.caveats().messages()
+}
+
+#[tokio::test]
+async fn evicted_days_are_reported_until_their_retention_ends() {
+    let dir = tempfile::tempdir().unwrap();
+    let env = SimulatedEnv::new();
+    let assert_kept_from = async |engine: &Engine, day: Date| {
+        assert_eq!(engine.standalone_state().kept_from(), day);
+        assert_eq!(caveats_from(engine, day).await, [""; 0]);
+        let caveats = caveats_from(engine, day - 1).await;
+        assert!(caveats[0].contains(&format!("only from {day} on")), "{caveats:?}");
+    };
+    let (engine, _) = open_with_confirmed_limit(&env, dir.path()).await;
+    assert_kept_from(&engine, TODAY - 2).await;
+    *env.uptime.lock() += 12 * HOUR;
+    assert_eq!(visible_and_stored(&engine).await, (3, 3));
+    assert_kept_from(&engine, TODAY - 2).await;
+
+    // This eviction bypasses the trash.
+    write(&engine, message("shop", spans(9_000, 500, 4))).await.unwrap();
+    engine.force_flush().await.unwrap();
+    assert_eq!(visible_and_stored(&engine).await, (2, 2));
+    drop(engine);
+    let engine = env.open(dir.path(), &["--retentionPeriod=7d"]);
+    engine.restore_evicted_from(TODAY - 5).await.unwrap();
+    assert_kept_from(&engine, TODAY - 1).await;
+
+    env.advance_days(&engine, 5).await;
+    assert_kept_from(&engine, TODAY - 1).await;
+    env.advance_days(&engine, 1).await;
+    assert_eq!(caveats_from(&engine, Date::MIN).await, [""; 0]);
+}
+
+#[tokio::test]
+async fn forecast_follows_the_rate_of_the_last_two_days() {
+    let dir = tempfile::tempdir().unwrap();
+    let env = SimulatedEnv::new();
+    let engine = open_populated(&env, dir.path(), &["--retentionPeriod=30d"], 500).await;
+    // The spans of each day start at about noon, which is now.
+    let bytes_per_day = engine.inner.partition_bytes(&(TODAY - 1..TODAY + 1));
+    env.disk.lock().free = engine.inner.disk.min_free_bytes() + 3 * bytes_per_day;
+    engine.maintain().await.unwrap();
+    let days = engine.inner.time_until_full().unwrap().as_secs_f64() / SECONDS_PER_DAY as f64;
+    assert!((2.8..3.2).contains(&days), "{days}");
 }
 
 #[tokio::test]

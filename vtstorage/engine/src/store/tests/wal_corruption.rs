@@ -86,6 +86,10 @@ async fn store_opens_despite_bit_flip_in_an_older_log() {
     assert!(reports_missing_data(&engine), "a loss cannot be ruled out");
     engine.accept_wal_loss();
     assert!(!reports_missing_data(&engine));
+    drop(engine);
+    let engine = open(crash_image.path(), &[]);
+    engine.accept_wal_loss();
+    assert_eq!(engine.standalone_state().losses.events.len(), 1);
 }
 
 #[tokio::test]

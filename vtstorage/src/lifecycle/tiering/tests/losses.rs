@@ -174,6 +174,7 @@ async fn partitions_move_again_after_an_emptied_bucket_is_abandoned() {
     assert!(files_below(&store.bucket).is_empty());
     let effect = store.service.repair(DiscardScope::All, false).await.unwrap();
     assert!(effect.contains(&format!("--bucket.adopt={folder}")), "{effect}");
+    assert_eq!(store.engine.standalone_state().losses.events.len(), 1);
     store.removed_spans = spans_lost_with_the_bucket();
     store.erase(&[4]).await;
     let has_moved_again =
