@@ -316,7 +316,7 @@ fn new_spans_do_not_make_up_for_accepted_damage() {
         node.get("/select/logsql/query?query=*");
         node.metric("vt_damaged_blocks") > Some(0.0)
     });
-    assert_eq!(node.post("/internal/damage/accept", "", b"").0, 200);
+    assert_eq!(node.admin_request("/internal/damage/accept", "", b"").0, 200);
     node.kill();
     node.start_again();
     send_and_flush(&node, 300..700);
