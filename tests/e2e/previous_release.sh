@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Sends generated queries and vtctl commands to the previous release and to the current binaries, and runs that release on their data: see
+# Sends generated queries and vtctl commands to the previous release and to the current binaries: see
 # tests/released/README.md. Building the release takes minutes, so this runs only with TEST_LONG. Needs VT_BIN_DIR; arguments go to pytest.
 set -euo pipefail
 [ -n "${TEST_LONG:-}" ] || exit 0
@@ -20,4 +20,4 @@ trap 'rm -rf "$scratch"' EXIT
 # SIGINT makes pytest run its teardown, which stops the servers.
 timeout --foreground --signal=INT --kill-after=30 1500 \
   python3 -m pytest -p no:cacheprovider --basetemp="$scratch/pytest" -q -s -rsfE \
-  observability/test_previous_release.py observability/test_rollback.py "$@"
+  observability/test_previous_release.py "$@"

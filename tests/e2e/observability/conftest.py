@@ -21,7 +21,7 @@ SERVICE = "shop"
 # These tests run only in `make test-long`.
 collect_ignore = [] if os.environ.get("TEST_LONG") else ["test_slo_alerts.py"]
 # These take minutes, and have their own scripts: alertmanager.sh and previous_release.sh.
-collect_ignore += ["test_alertmanager.py", "test_previous_release.py", "test_rollback.py"]
+collect_ignore += ["test_alertmanager.py", "test_previous_release.py"]
 
 
 class Node:
