@@ -78,6 +78,8 @@ pub(crate) struct HttpReply {
     pub(crate) code: Option<ErrorCode>,
     pub(crate) body: Bytes,
     pub(crate) is_html: bool,
+    /// The caveats of a query's result.
+    pub(crate) warning: Option<String>,
     /// Client-side explanation of a rejection.
     pub(crate) hint: Option<String>,
 }
@@ -470,6 +472,7 @@ async fn read_response(
     let code = ErrorCode::from_headers(response.headers());
     let is_html = media_type(response.headers()) == "text/html";
     let header = |name| response.headers().get(name);
+    let warning = header("x-query-warning").and_then(|text| Some(text.to_str().ok()?.to_owned()));
     let admin_challenge = header(ADMIN_TOKEN_FILE_HEADER)
         .zip(header(ADMIN_CHALLENGE_HEADER))
         .and_then(|(file, challenge)| {
@@ -487,6 +490,7 @@ async fn read_response(
             code,
             body,
             is_html,
+            warning,
             hint,
         },
         admin_challenge,

@@ -1,12 +1,11 @@
 //! Sends one request to one of several nodes, with failover.
 
-use super::connection::NodeHttpClient;
+use super::connection::{HttpReply, NodeHttpClient};
 use common_base::config::Period;
 use common_base::error_code::ErrorCode;
 use common_server::api::legacy_errors;
 use common_server::reverse_proxy::BODY_LIMIT_ADVICE;
 use hyper::Method;
-use hyper::body::Bytes;
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -191,19 +190,19 @@ pub(crate) async fn send(
     body: &str,
     timeout: Duration,
 ) -> Result<String, NodeRequestError> {
-    let body = send_for_bytes(client, addr, method, path, body, timeout).await?;
+    let body = send_for_reply(client, addr, method, path, body, timeout).await?.body;
     Ok(String::from_utf8_lossy(&body).into_owned())
 }
 
-/// Sends a request to one node, and returns the body of a successful response.
-pub(crate) async fn send_for_bytes(
+/// Sends a request to one node, and returns a successful response.
+pub(crate) async fn send_for_reply(
     client: &NodeHttpClient,
     addr: &str,
     method: Method,
     path: &str,
     body: &str,
     timeout: Duration,
-) -> Result<Bytes, NodeRequestError> {
+) -> Result<HttpReply, NodeRequestError> {
     let response = client.call(addr, method, path, body, timeout).await;
     let response = response.map_err(|failure| {
         let addr = addr.to_owned();
@@ -226,7 +225,7 @@ pub(crate) async fn send_for_bytes(
             })
         }
         // Includes responses without a body, such as the 204 of /ping.
-        200..=299 => Ok(response.body),
+        200..=299 => Ok(response),
         status => {
             let response_text = String::from_utf8_lossy(&response.body);
             let mut message: String = error_message(&response_text).chars().take(MAX_ERROR_CHARS).collect();

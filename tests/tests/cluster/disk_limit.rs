@@ -5,6 +5,7 @@ use super::under_load;
 use common_model::time::UnixNanos;
 use tests::cluster::{Cluster, ClusterLayout};
 use tests::load::{Workload, now};
+use tests::vtctl::vtctl;
 
 fn assert_kept_from(cluster: &Cluster, load: &Workload, day: &str) {
     cluster.wait("the settings name the first day", || {
@@ -17,6 +18,17 @@ fn assert_kept_from(cluster: &Cluster, load: &Workload, day: &str) {
         let (status, body) = cluster.select[0].get(&load.count_path("stats_query"));
         status == 200 && body.contains(&format!("complete only from {day} on"))
     });
+    let bound = format!("complete only from {day} on");
+    let usage = cluster.select[0].get_json("/select/usage?by=service&start=now-6d");
+    assert!(usage["warnings"].to_string().contains(&bound), "{usage}");
+    let folder = tempfile::tempdir().expect("temporary directory");
+    let days = format!("{}..{day}", UnixNanos(now()).day() - 4);
+    let addr = format!("--addr={}", cluster.select[0].http_addr());
+    let export = vtctl(
+        &["export", &days, &addr, &format!("--out={}", folder.path().display())],
+        &[],
+    );
+    assert_eq!(export.stderr.matches(&bound).count(), 1, "{export:?}");
 }
 
 #[test]

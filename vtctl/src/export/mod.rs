@@ -21,6 +21,7 @@ use common_model::otlp::wire::ProtobufError;
 use common_model::span::Span;
 use serde::Serialize;
 use slices::DaySliceReader;
+use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -132,8 +133,9 @@ pub(crate) async fn run(
     }
     fs::create_dir_all(&arguments.out).map_err(|error| ExportCommandError::File(arguments.out.clone(), error))?;
     let mut files = Vec::new();
+    let mut warnings = BTreeSet::new();
     for day in days {
-        let slices = DaySliceReader::new(client, addrs, day, arguments.traceql.as_deref());
+        let slices = DaySliceReader::new(client, addrs, day, arguments.traceql.as_deref(), &mut warnings);
         files.extend(write_day(slices, arguments.format, tenant, &arguments.path(tenant, day)).await?);
     }
     if files.is_empty() {

@@ -2,7 +2,8 @@
 //! retried, so the export survives a node restart.
 
 use super::ExportCommandError;
-use crate::connection::NodeHttpClient;
+use crate::connection::{HttpReply, NodeHttpClient};
+use crate::erase::print_status;
 use crate::requests::{self, NodeRequestError, percent_encode};
 use common_model::date::Date;
 use common_model::otlp::decode;
@@ -10,7 +11,7 @@ use common_model::span::Span;
 use common_model::time::NANOS_PER_DAY;
 use common_plan::query::scalar::format_rfc3339;
 use hyper::Method;
-use hyper::body::Bytes;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Later days end after the largest representable timestamp.
@@ -34,10 +35,18 @@ pub(super) struct DaySliceReader<'a> {
     length: u64,
     /// True once a node has responded, which shows that its address is correct.
     has_connected: bool,
+    /// The caveats that were printed, also for earlier days.
+    warnings: &'a mut BTreeSet<String>,
 }
 
 impl<'a> DaySliceReader<'a> {
-    pub(super) fn new(client: &'a NodeHttpClient, addrs: &'a [String], day: Date, filter: Option<&str>) -> Self {
+    pub(super) fn new(
+        client: &'a NodeHttpClient,
+        addrs: &'a [String],
+        day: Date,
+        filter: Option<&str>,
+        warnings: &'a mut BTreeSet<String>,
+    ) -> Self {
         let start = day.start().0;
         Self {
             client,
@@ -49,6 +58,7 @@ impl<'a> DaySliceReader<'a> {
             end: start + NANOS_PER_DAY,
             length: NANOS_PER_DAY,
             has_connected: false,
+            warnings,
         }
     }
 
@@ -63,7 +73,12 @@ impl<'a> DaySliceReader<'a> {
         while self.start < self.end {
             self.length = self.length.min(self.end - self.start);
             match self.fetch().await {
-                Ok(message) => {
+                Ok(HttpReply {
+                    body: message, warning, ..
+                }) => {
+                    if let Some(warning) = warning.filter(|warning| self.warnings.insert(warning.clone())) {
+                        print_status(&format!("Warning: {warning}"));
+                    }
                     self.start += self.length;
                     if message.len() < MAX_SLICE_BYTES / 3 {
                         self.length *= 2;
@@ -96,7 +111,7 @@ impl<'a> DaySliceReader<'a> {
     }
 
     /// Fetches the current slice from the first node that responds.
-    async fn fetch(&mut self) -> Result<Bytes, NodeRequestError> {
+    async fn fetch(&mut self) -> Result<HttpReply, NodeRequestError> {
         let [start, end] =
             [self.start, self.start + self.length].map(|time| percent_encode(&format_rfc3339(time.cast_signed())));
         let path = format!(
@@ -105,7 +120,7 @@ impl<'a> DaySliceReader<'a> {
         );
         let mut result = Err(NodeRequestError::NoAddress);
         for addr in self.addrs {
-            result = requests::send_for_bytes(self.client, addr, Method::GET, &path, "", REQUEST_TIMEOUT).await;
+            result = requests::send_for_reply(self.client, addr, Method::GET, &path, "", REQUEST_TIMEOUT).await;
             if matches!(result, Ok(_) | Err(NodeRequestError::Rejected { .. })) {
                 self.has_connected = true;
                 break;

@@ -131,7 +131,8 @@ async fn usage(State(api): State<Arc<UsageApi>>, request: Request) -> Result<Res
     };
     let partial = session.is_partial();
     let caveats = session.caveats().added();
-    let warnings = caveats.into_iter().map(|caveat| caveat.message).collect();
+    let messages = caveats.into_iter().map(|caveat| caveat.message);
+    let warnings = messages.chain(session.caveats().out_of_scope()).collect();
     let report = session.run_on_pool(move |_| {
         let report = match usage_request.by {
             UsageDimension::Tenant => {

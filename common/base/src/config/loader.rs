@@ -6,7 +6,7 @@ use super::effective::is_secret;
 use super::environment::{self, DEFAULT_PREFIX, EnvFlags};
 use super::mistakes::{check_value, respell_number};
 use super::redact::{REDACTED, redact_secrets};
-use super::{ConfigError, EffectiveFlag, EffectiveFlags, FlagSource, file};
+use super::{ConfigError, EffectiveFlag, EffectiveFlags, FlagSource, PeriodError, file};
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, ArgMatches, Args, Command};
 use std::collections::BTreeMap;
@@ -251,10 +251,8 @@ fn convert_error(error: &clap::Error, settings: &RawFlagValues) -> ConfigError {
             "it does not have the format that the flag expects".to_owned(),
         )
     } else {
-        (
-            redact_secrets(value),
-            redact_secrets(&(error_reason(error) + &spelling_advice(&name, value))),
-        )
+        let advice = spelling_advice(error, &name, value);
+        (redact_secrets(value), redact_secrets(&(error_reason(error) + &advice)))
     };
     ConfigError::BadValue {
         value,
@@ -281,9 +279,13 @@ fn error_reason(error: &clap::Error) -> String {
 }
 
 /// Returns advice for a value that its flag's parser has rejected, or an empty string.
-fn spelling_advice(name: &str, value: &str) -> String {
+fn spelling_advice(error: &clap::Error, name: &str, value: &str) -> String {
     if value != value.trim() {
         return "; remove the whitespace around the value".to_owned();
+    }
+    // A number without a unit is no duration, or one that the operator may not expect.
+    if std::error::Error::source(error).is_some_and(|source| source.is::<PeriodError>()) {
+        return String::new();
     }
     respell_number(name, value).map_or_else(String::new, |number| format!("; write {number}"))
 }

@@ -207,6 +207,7 @@ fn bad_values_name_the_flag_and_the_layer() {
         "invalid value \"90%\" for --search.maxTraces, set by command line: expected a whole number, written with digits only"
     );
     assert!(load_error(&["-search.maxTraces=1e+06"], &[]).ends_with("; write 1000000"));
+    assert!(!load_error(&["-retentionPeriod=3e+01"], &[]).contains("write"));
     assert!(load_error(&["-search.maxTraces=10\r"], &[]).ends_with("; remove the whitespace around the value"));
     let message = load_error(&["-insert.disable=maybe"], &[]);
     assert!(

@@ -75,11 +75,8 @@ fn view_for_plan(
 /// Adds a caveat if the time range starts on a day that was evicted. It fails no count, because the operator has chosen
 /// the limit. Must be called after the view is taken, which an eviction may precede by a moment.
 fn report_evicted_days(engine: &Engine, plan: &QueryPlan, requested_start: UnixNanos, context: &QueryContext) {
-    // These have no time range that a user chose, or list each day that exists.
-    if matches!(
-        plan.shape,
-        QueryShape::TracesById(_) | QueryShape::Catalog(_) | QueryShape::Usage(_)
-    ) {
+    // These have no time range that a user chose.
+    if matches!(plan.shape, QueryShape::TracesById(_) | QueryShape::Catalog(_)) {
         return;
     }
     let first_day = engine.evicted_before(plan.tenant);
