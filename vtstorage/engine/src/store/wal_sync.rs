@@ -15,7 +15,7 @@ use vtstorage_disk::error::StorageError;
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a write waits for the sync of a later one before it asks for its own.
-const MAX_SHARING_DELAY: Duration = Duration::from_millis(10);
+const MAX_SHARING_DELAY: Duration = Duration::from_millis(25);
 
 #[derive(Clone, Debug, Default)]
 struct WalSyncProgress {

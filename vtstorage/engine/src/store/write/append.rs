@@ -106,8 +106,7 @@ impl SpanWriter {
     pub(super) async fn acknowledge(&self, logged: LogResult, ticket: DedupTicket) -> Result<(), WriteError> {
         let Some(logged) = logged? else { return Ok(()) };
         if self.context.config.storage_wal_sync == WalSync::Always {
-            // While writes queue for the CPUs, a later sync does not lower the throughput.
-            if self.ingest_permits.has_waiters() {
+            if self.expects_later_sync() {
                 self.syncer.wait_for_shared_sync(logged.sync_ticket).await?;
             } else {
                 self.syncer.wait_for_sync(logged.sync_ticket).await?;
@@ -115,6 +114,14 @@ impl SpanWriter {
         }
         ticket.accept(logged.bucket);
         Ok(())
+    }
+
+    /// True if waiting for the sync of another write does not lower the throughput. That holds while writes queue for
+    /// the CPUs. In a cluster it also holds while any is being decoded, because insert nodes send in rounds, and a
+    /// client waits for all messages of its round.
+    fn expects_later_sync(&self) -> bool {
+        let permits = &self.ingest_permits;
+        permits.has_waiters() || (self.context.config.is_cluster_member && permits.used() > 0)
     }
 
     /// Waits until the heads are below their memory budget.
