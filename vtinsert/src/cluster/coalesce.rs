@@ -1,6 +1,7 @@
 //! Coalesces request parts with the same destination into one message. A message is sent when it is large enough, or
 //! at the end of the current round. A round ends for all tenants and nodes at once, so that the write stream to each
-//! node carries its messages in one batch. It lasts as long as requests keep arriving, up to a limit.
+//! node carries its messages in one batch. It lasts as long as requests keep arriving, up to a limit. It ends early once
+//! it has as many requests as were in progress since the last round, because each client then waits for its response.
 
 use super::config::ReplicationConfig;
 use super::peers::StoragePeers;
@@ -15,14 +16,14 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
 /// Maximum size of a part in bytes, unless it cannot be split. A message is at most this size plus the flush
 /// threshold, which is below the 3 MiB that nodes accept in one message.
 pub(super) const MAX_PART_BYTES: usize = 5 << 19;
 
-/// A round with this many requests also waits for the messages in flight, whose clients are about to send again.
+/// A round with this many requests also waits for the other requests in progress, whose clients are about to send again.
 const BUSY_ROUND_REQUESTS: usize = 8;
 
 /// Parts with the same key can be sent in one message.
@@ -52,6 +53,8 @@ pub(super) struct QueuedPart {
     pub id: RequestId,
     pub slots: SlotSet,
     pub bytes: Bytes,
+    /// Gets the results of the message. The part is sent even if the receiver is dropped.
+    pub waiter: oneshot::Sender<NodeWriteResults>,
 }
 
 /// The result of writing a message, for each destination node.
@@ -75,20 +78,30 @@ pub(super) struct WriteCoalescer {
     max_delay: Duration,
     flush_bytes: usize,
     open_batches: Mutex<OpenBatches>,
-    /// Number of tasks that are sending messages.
-    sending: AtomicUsize,
+    requests_in_progress: AtomicUsize,
+    round_filled: Notify,
+}
+
+/// Counts a request as in progress until it is dropped.
+pub(super) struct RequestInProgress<'a>(&'a AtomicUsize);
+
+impl Drop for RequestInProgress<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 #[derive(Default)]
 struct OpenBatches {
     by_key: HashMap<CoalesceKey, PartBatch>,
     round: Option<Round>,
+    /// The most requests that were in progress at once since the end of the last round.
+    expected_requests: usize,
 }
 
 /// The requests that have parts waiting.
 struct Round {
     requests: usize,
-    last_request: RequestId,
     last_arrival: Instant,
 }
 
@@ -102,45 +115,54 @@ impl WriteCoalescer {
             // The threshold plus the largest part must stay below the maximum message size.
             flush_bytes: config.insert_coalesce_bytes.as_usize().clamp(1, MAX_PART_BYTES / 5),
             open_batches: Mutex::default(),
-            sending: AtomicUsize::new(0),
+            requests_in_progress: AtomicUsize::new(0),
+            round_filled: Notify::new(),
         })
     }
 
-    /// Queues a part for sending. The returned channel receives the results of the message that contains it. The part
-    /// is sent even if the channel is dropped.
-    pub(super) fn push(self: &Arc<Self>, key: CoalesceKey, part: QueuedPart) -> oneshot::Receiver<NodeWriteResults> {
-        let (sender, receiver) = oneshot::channel();
-        let request = part.id;
-        let mut open = self.open_batches.lock();
-        let batch = open.by_key.entry(key.clone()).or_default();
-        batch.add(part, sender);
-        let is_new = batch.parts.len() == 1;
-        if batch.size >= self.flush_bytes || self.delay.is_zero() {
-            let batch = open.by_key.remove_entry(&key);
-            drop(open);
-            self.send(Vec::from_iter(batch));
-        } else if key.purpose == WritePurpose::Replica {
-            self.join_round(&mut open.round, request);
-        } else if is_new {
-            tokio::spawn(self.clone().send_hint(key));
-        }
-        receiver
+    pub(super) fn begin_request(&self) -> RequestInProgress<'_> {
+        self.requests_in_progress.fetch_add(1, Ordering::Relaxed);
+        RequestInProgress(&self.requests_in_progress)
     }
 
-    /// Records that a part of `request` is waiting, and starts a round if there is none.
-    fn join_round(self: &Arc<Self>, round: &mut Option<Round>, request: RequestId) {
-        if round.as_ref().is_some_and(|round| round.last_request == request) {
-            return;
+    fn requests_in_progress(&self) -> usize {
+        self.requests_in_progress.load(Ordering::Relaxed)
+    }
+
+    /// Queues the parts of one request for sending.
+    pub(super) fn push(self: &Arc<Self>, parts: Vec<(CoalesceKey, QueuedPart)>) {
+        // Held for all parts, so that no round ends between two of them.
+        let mut open = self.open_batches.lock();
+        let mut waits_for_round = false;
+        for (key, part) in parts {
+            let batch = open.by_key.entry(key.clone()).or_default();
+            batch.add(part);
+            if batch.size >= self.flush_bytes || self.delay.is_zero() {
+                self.send(Vec::from_iter(open.by_key.remove_entry(&key)));
+            } else if key.purpose == WritePurpose::Replica {
+                waits_for_round = true;
+            } else if batch.parts.len() == 1 {
+                tokio::spawn(self.clone().send_hint(key));
+            }
         }
+        if waits_for_round {
+            self.join_round(&mut open);
+        }
+    }
+
+    /// Records that another request is waiting, and starts a round if there is none.
+    fn join_round(self: &Arc<Self>, open: &mut OpenBatches) {
         let now = Instant::now();
-        let earlier_requests = round.as_ref().map_or(0, |round| round.requests);
-        *round = Some(Round {
-            requests: earlier_requests + 1,
-            last_request: request,
+        let requests = open.round.as_ref().map_or(0, |round| round.requests) + 1;
+        open.round = Some(Round {
+            requests,
             last_arrival: now,
         });
-        if earlier_requests == 0 {
+        open.expected_requests = open.expected_requests.max(self.requests_in_progress());
+        if requests == 1 {
             tokio::spawn(self.clone().run_round(now));
+        } else if requests >= open.expected_requests {
+            self.round_filled.notify_one();
         }
     }
 
@@ -151,9 +173,14 @@ impl WriteCoalescer {
             let Some(time) = self.expects_requests_until() else {
                 break;
             };
-            tokio::time::sleep_until(time.min(deadline)).await;
+            // Either outcome only means that the round must be checked again.
+            let _ = tokio::time::timeout_at(time.min(deadline), self.round_filled.notified()).await;
         }
-        let ended = std::mem::take(&mut *self.open_batches.lock());
+        let next = OpenBatches {
+            expected_requests: self.requests_in_progress(),
+            ..OpenBatches::default()
+        };
+        let ended = std::mem::replace(&mut *self.open_batches.lock(), next);
         let mut by_nodes: BTreeMap<NodeGroup, Vec<(CoalesceKey, PartBatch)>> = BTreeMap::new();
         for (key, batch) in ended.by_key {
             by_nodes.entry(key.nodes.clone()).or_default().push((key, batch));
@@ -167,12 +194,15 @@ impl WriteCoalescer {
     fn expects_requests_until(&self) -> Option<Instant> {
         let open = self.open_batches.lock();
         let round = open.round.as_ref()?;
+        if round.requests >= open.expected_requests {
+            return None;
+        }
         let now = Instant::now();
         let quiet_at = round.last_arrival + self.delay;
         if now < quiet_at {
             return Some(quiet_at);
         }
-        let is_busy = round.requests >= BUSY_ROUND_REQUESTS && self.sending.load(Ordering::Relaxed) > 0;
+        let is_busy = round.requests >= BUSY_ROUND_REQUESTS && self.requests_in_progress() > round.requests;
         is_busy.then_some(now + self.delay)
     }
 
@@ -188,22 +218,17 @@ impl WriteCoalescer {
     }
 
     /// Sends batches concurrently from one task, so that all are queued before a write stream takes the first.
-    fn send(self: &Arc<Self>, batches: Vec<(CoalesceKey, PartBatch)>) {
+    fn send(&self, batches: Vec<(CoalesceKey, PartBatch)>) {
         let mut sends = Vec::with_capacity(batches.len());
         for (key, batch) in batches {
             sends.push(batch.send(self.peers.clone(), key));
         }
-        let coalescer = self.clone();
-        coalescer.sending.fetch_add(1, Ordering::Relaxed);
-        tokio::spawn(async move {
-            join_all(sends).await;
-            coalescer.sending.fetch_sub(1, Ordering::Relaxed);
-        });
+        tokio::spawn(join_all(sends));
     }
 }
 
 impl PartBatch {
-    fn add(&mut self, part: QueuedPart, waiter: oneshot::Sender<NodeWriteResults>) {
+    fn add(&mut self, part: QueuedPart) {
         self.size += part.bytes.len();
         self.parts.push(RequestPart {
             id: part.id,
@@ -211,7 +236,7 @@ impl PartBatch {
             bytes: u32::try_from(part.bytes.len()).unwrap_or(u32::MAX),
         });
         self.bytes.push(part.bytes);
-        self.waiters.push(waiter);
+        self.waiters.push(part.waiter);
     }
 
     async fn send(self, peers: Arc<StoragePeers>, key: CoalesceKey) {

@@ -170,7 +170,11 @@ impl ReplicatedSink {
         route: Arc<RoutingTable>,
     ) -> Result<Vec<QueuedPiece>, WriteError> {
         let sole_request = has_detached_events(&batch.otlp).then_some(batch.request_id);
-        let push = |piece: RequestPiece| {
+        let pieces = split_batch(batch, route, self.max_added_bytes).await?;
+        let mut parts = Vec::with_capacity(pieces.len());
+        let mut queued = Vec::with_capacity(pieces.len());
+        for piece in pieces {
+            let (waiter, results) = oneshot::channel();
             let key = CoalesceKey {
                 nodes: piece.group.clone(),
                 purpose,
@@ -182,11 +186,13 @@ impl ReplicatedSink {
                 id: batch.request_id,
                 slots: piece.slots.clone(),
                 bytes: piece.bytes,
+                waiter,
             };
-            (piece.group, piece.slots, self.coalescer.push(key, part))
-        };
-        let pieces = split_batch(batch, route, self.max_added_bytes).await?;
-        Ok(pieces.into_iter().map(push).collect())
+            parts.push((key, part));
+            queued.push((piece.group, piece.slots, results));
+        }
+        self.coalescer.push(parts);
+        Ok(queued)
     }
 
     /// Splits a batch, sends the pieces coalesced with those of other requests, and waits for all results.
@@ -287,6 +293,7 @@ impl ReplicatedSink {
 #[boxed_async]
 impl SpanSink for ReplicatedSink {
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError> {
+        let _in_progress = self.coalescer.begin_request();
         let mut attempt = self.unfinished.begin_attempt(batch.request_id);
         let outcome = tokio::time::timeout(self.timeout, self.replicate(&batch, &mut attempt)).await;
         match outcome {
