@@ -3,6 +3,7 @@
 
 use super::node_join::fast_rebalancing_layout;
 use super::under_load;
+use serde_json::Value;
 use std::path::{Path, PathBuf};
 use tests::cluster::Cluster;
 
@@ -45,6 +46,45 @@ fn corrupt_blocks_are_detected_and_repaired() {
     cluster.wait_in_sync();
     load.check(&cluster.select[0]);
     cluster.wait_for_equal_digests();
+}
+
+#[test]
+fn corrupt_spans_of_the_only_replica_are_saved_from_former_owners() {
+    let _turn = under_load::acquire_cluster_permit();
+    let mut layout = fast_rebalancing_layout().replication_factor(1);
+    layout.storage_flags.push("--storage.scrubBytesPerSecond=100MiB".into());
+    let mut cluster = layout.clone().start();
+    let load = under_load::heavy_load(42);
+    under_load::preload(&cluster, &load, 200);
+    let flush = |cluster: &Cluster| {
+        for node in &cluster.storage {
+            assert_eq!(node.post("/internal/force_flush", "text/plain", b"").0, 200);
+        }
+    };
+    flush(&cluster);
+    cluster.join(&layout);
+    cluster.wait("the new node has its share", || {
+        cluster.storage[3].get("/cluster/in_sync").0 == 200
+    });
+    flush(&cluster);
+    cluster.storage[3].kill();
+    corrupt_largest_sst(cluster.storage[3].data_dir());
+    cluster.storage[3].start_again();
+    cluster.wait("the corruption is reported", || {
+        cluster.status("/cluster/status")["reasons"]
+            .to_string()
+            .contains("damaged")
+    });
+
+    cluster.admin_request("/cluster/transfers/reclaim", &Value::Null);
+    cluster.wait("the damage is accepted, and counts succeed", || {
+        cluster.storage[3].admin_request("/internal/damage/accept", "", b"").0 == 200
+            && cluster.select[0].get(&load.count_path("stats_query")).0 == 200
+    });
+    cluster.wait("the space is reclaimed", || {
+        cluster.storage[0].metric("vt_storage_reclaimable_bytes") == Some(0.0)
+    });
+    load.check(&cluster.select[0]);
 }
 
 fn wait_until_repaired(cluster: &Cluster, node: usize) {

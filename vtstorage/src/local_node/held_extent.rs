@@ -28,6 +28,11 @@ pub(super) fn check_extent_held(cluster: &ClusterNode, query: &NodeQuery) -> Res
     }
 }
 
+/// True if this node may respond to the pull in this state.
+pub(super) fn may_serve(cluster: &ClusterNode, state: &ClusterState, pull: &SpanPullRequest) -> bool {
+    pull.accepts_partial || state.holds(cluster.id(), &pull.extent)
+}
+
 /// Replaces the last item of a pull with an error if this node no longer holds the extent. The store is read while the
 /// response is sent, and a repair would take what is left of dropped spans for all of them.
 pub(super) fn fail_pull_unless_held(
@@ -35,9 +40,7 @@ pub(super) fn fail_pull_unless_held(
     pull: SpanPullRequest,
     items: PullItemStream,
 ) -> PullItemStream {
-    let node = cluster.id();
-    let retains = move |state: &ClusterState| state.retains(node, &pull.extent, pull.version);
-    let is_held = move || cluster.state().as_deref().is_some_and(&retains);
+    let is_held = move || cluster.state().is_some_and(|state| may_serve(&cluster, &state, &pull));
     let check = move |item| match item {
         Ok(PullItem::Step(_) | PullItem::End(_)) if !is_held() => Err(WriteError::Unavailable(
             "this node is no longer a replica of the requested data".to_owned(),

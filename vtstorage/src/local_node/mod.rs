@@ -22,7 +22,7 @@ use common_plan::contract::{QueryContext, QueryError, WriteError};
 use common_plan::wire::WireSchema;
 use common_server::rpc::{NodeHandshake, PROTOCOL_VERSION};
 use futures::{StreamExt, TryFutureExt, TryStreamExt};
-use held_extent::{check_extent_held, fail_pull_unless_held};
+use held_extent::{check_extent_held, fail_pull_unless_held, may_serve};
 use notices::NoticeBoard;
 use std::sync::Arc;
 use std::time::Duration;
@@ -250,7 +250,7 @@ impl LocalNode {
         }
         let state = self.state()?;
         self.on_state_applied(&state);
-        if !self.cluster.is_up_to_date_member() || !state.retains(self.cluster.id(), &pull.extent, pull.version) {
+        if !self.cluster.is_up_to_date_member() || !may_serve(&self.cluster, &state, pull) {
             return unavailable("this node is out of sync, or is not a replica of the requested data");
         }
         let last_epoch = pull.extent.ranges.iter().map(|range| range.epochs.1).max();

@@ -167,6 +167,7 @@ async fn a_pull_fails_if_its_spans_move_before_it_ends() {
             extent: donor.extent.clone(),
             scope,
             version: 0,
+            accepts_partial: false,
         })
     };
     let mut unread = Vec::new();
@@ -179,6 +180,15 @@ async fn a_pull_fails_if_its_spans_move_before_it_ends() {
         let error = items.try_collect::<Vec<_>>().await.unwrap_err();
         assert!(error.to_string().contains("no longer a replica"), "{error}");
     }
+
+    assert!(pull(step).await.is_err());
+    let remains = donor.local.pull(SpanPullRequest {
+        extent: donor.extent.clone(),
+        scope: step,
+        version: 0,
+        accepts_partial: true,
+    });
+    remains.await.unwrap().try_collect::<Vec<_>>().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -61,7 +61,7 @@ impl AntiEntropySync {
     }
 }
 
-/// A comparison with one other replica, under one cluster state.
+/// A comparison with one other node, under one cluster state.
 pub(super) struct ReplicaSync<'a> {
     pub(super) context: &'a TransferContext,
     pub(super) state: &'a ClusterState,
@@ -171,6 +171,7 @@ impl ReplicaSync<'_> {
             extent: extent.clone(),
             scope,
             version: self.state.version,
+            accepts_partial: !self.state.holds(self.source, extent),
         }
     }
 

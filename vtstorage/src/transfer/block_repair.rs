@@ -5,6 +5,9 @@
 //! necessary by starting a new epoch. And neither this node nor the source is stale, so no hint can deliver a span of
 //! these epochs later. Until the repair is done, this node reports that it lacks spans of the partition, and queries
 //! read other replicas.
+//!
+//! What no replica can supply may still be on a former owner, so all other members are asked for it. Their copies may
+//! be incomplete, so the data counts as missing until an operator accepts the loss of the rest.
 
 use super::anti_entropy::ReplicaSync;
 use super::context::{POLL_INTERVAL, REPAIR_BACKOFF, TransferContext};
@@ -13,7 +16,7 @@ use super::pull::ReplicaPull;
 use crate::job::BackgroundJob;
 use common_base::backoff::Backoff;
 use common_cluster::{
-    ClusterState, FeatureLevel, MemberState, NodeId, PullScope, ReadPlan, SpanPullRequest, plan_repair,
+    ClusterState, Extent, FeatureLevel, MemberState, NodeId, PullScope, ReadPlan, SpanPullRequest, plan_repair,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -57,7 +60,7 @@ pub(super) struct BlockRepair {
     emptied: BTreeSet<Date>,
     /// By day: the corrupt parts, and the last epoch under which another replica can have their spans.
     last_epochs: BTreeMap<Date, (Vec<CorruptPart>, Epoch)>,
-    /// By day: the parts that remain corrupt after everything that other replicas have was fetched.
+    /// By day: the parts that remain corrupt after everything that other nodes have was fetched.
     partly_repaired: BTreeMap<Date, Vec<CorruptPart>>,
     unrepairable: UnrepairablePartitions,
     /// Replicas that could not supply the requested data.
@@ -174,6 +177,7 @@ impl BlockRepair {
             .iter()
             .map(|range| self.plan(&state, *range, last_epoch))
             .collect();
+        let mut sources: Vec<(NodeId, Extent)> = plans.iter().flat_map(|plan| plan.nodes.clone()).collect();
         let is_fully_available = plans.iter().all(|plan| plan.missing.is_empty());
         if !is_fully_available {
             // Unreachable replicas are tried again. Meanwhile, this node must not count as finished with the repair.
@@ -186,15 +190,17 @@ impl BlockRepair {
             if will_be_available {
                 return Ok(BlockRepairOutcome::Waiting);
             }
-            if !self.can_repair_partly(day, &parts, &plans) {
+            sources.extend(self.possible_former_owners(&state, &plans));
+            if sources.is_empty() || self.partly_repaired.get(&day) == Some(&parts) {
                 return Ok(BlockRepairOutcome::NoReplica);
             }
         }
         if !self.context.request_seal(&state, last_epoch).await? {
             return Ok(BlockRepairOutcome::Waiting);
         }
-        // A corrupt part without a block is the partition's index.
-        if parts.iter().any(|part| part.block.is_none()) && !self.emptied.contains(&day) {
+        // A corrupt part without a block is the partition's index. The partition's readable data is discarded only
+        // if replicas have all of it.
+        if is_fully_available && parts.iter().any(|part| part.block.is_none()) && !self.emptied.contains(&day) {
             // Check the sources first: most of the partition is still readable, and may be the only remaining replica.
             self.check_sources(day, &plans, state.version).await?;
             // It frees as much as it needs again, but a node above its limit could not refill it.
@@ -203,7 +209,7 @@ impl BlockRepair {
             return Ok(BlockRepairOutcome::Waiting);
         }
         let generation = self.context.replicas.loss_generation();
-        let spans = self.fetch_all(&parts, &plans, &state).await?;
+        let spans = self.fetch_all(&parts, &sources, &state).await?;
         if self.context.replicas.loss_generation() != generation {
             // A block may have been readable for a while, so that its spans were not fetched.
             return Ok(BlockRepairOutcome::Waiting);
@@ -247,16 +253,18 @@ impl BlockRepair {
         Ok(())
     }
 
-    /// True if other nodes have part of the corrupt data, and it has not been fetched yet. Used when no node has all of
-    /// it, so that an operator who accepts the loss of the rest loses only that.
-    fn can_repair_partly(&self, day: Date, parts: &[CorruptPart], plans: &[ReadPlan]) -> bool {
-        let is_fetched = self
-            .partly_repaired
-            .get(&day)
-            .is_some_and(|remaining| remaining == parts);
-        // The readable data of a partition with a corrupt index may be the only replica, so it is not discarded.
-        let is_index_intact = parts.iter().all(|part| part.block.is_some());
-        !is_fetched && is_index_intact && plans.iter().any(|plan| !plan.nodes.is_empty())
+    /// Returns each other member with the extents that no replica can supply. The placement does not record former
+    /// owners. Nodes of earlier releases send only spans of which they are replicas.
+    fn possible_former_owners(&self, state: &ClusterState, plans: &[ReadPlan]) -> Vec<(NodeId, Extent)> {
+        if state.level < FeatureLevel::DURABILITY {
+            return Vec::new();
+        }
+        let members = state.members.keys().copied();
+        let others = members.filter(|node| *node != self.context.cluster.id() && self.is_usable(state, *node));
+        let incomplete = plans.iter().filter(|plan| !plan.missing.is_empty());
+        others
+            .flat_map(|node| incomplete.clone().map(move |plan| (node, plan.missing.clone())))
+            .collect()
     }
 
     /// Fails unless each source replica can read all the data of the partition that it is to supply.
@@ -266,6 +274,7 @@ impl BlockRepair {
                 extent: extent.clone(),
                 scope: PullScope::Day(day),
                 version,
+                accepts_partial: false,
             };
             let probed = ReplicaPull::probe(&self.context, *from, request).await;
             probed.inspect_err(|error| self.record_source_failure(*from, error))?;
@@ -286,27 +295,30 @@ impl BlockRepair {
 
     /// Chooses the replicas from which to fetch the history entries of an inclusive range of epochs.
     fn plan(&self, state: &ClusterState, epochs: (Epoch, Epoch), last_epoch: Epoch) -> ReadPlan {
-        let is_declared_lost = |node| {
-            state
-                .member(node)
-                .is_some_and(|member| member.state == MemberState::Down)
-        };
         plan_repair(state, self.context.cluster.id(), epochs, last_epoch, |node| {
-            !self.failed_sources.contains_key(&node) && !is_declared_lost(node)
+            self.is_usable(state, node)
         })
     }
 
-    /// Fetches the start times of the parts from the planned replicas. Returns the number of spans that were missing.
+    /// True unless the node has failed as a source, or was declared lost.
+    fn is_usable(&self, state: &ClusterState, node: NodeId) -> bool {
+        let is_declared_lost = state
+            .member(node)
+            .is_some_and(|member| member.state == MemberState::Down);
+        !self.failed_sources.contains_key(&node) && !is_declared_lost
+    }
+
+    /// Fetches the start times of the parts from the sources. Returns the number of spans that were missing.
     async fn fetch_all(
         &mut self,
         parts: &[CorruptPart],
-        plans: &[ReadPlan],
+        sources: &[(NodeId, Extent)],
         state: &ClusterState,
     ) -> Result<u64, TransferError> {
         let context = &*self.context.clone();
         let ranges = TimeRange::disjoint_union(parts.iter().map(|part| start_times(part, state)).collect());
         let mut spans = 0;
-        for (&source, extent) in plans.iter().flat_map(|plan| &plan.nodes) {
+        for &(source, ref extent) in sources {
             let sync = ReplicaSync { context, state, source };
             for starts in &ranges {
                 let fetched = sync.fetch_missing(extent, *starts).await;

@@ -43,9 +43,11 @@ pub(super) fn foreign_slots(state: &ClusterState, node: NodeId, epoch: Epoch) ->
     incoming.fold(foreign, |remaining, transfer| remaining.without(&transfer.spec.slots))
 }
 
-/// Returns the slots with spans of which no `live` node is a replica. A foreign row of these may be the last copy.
-pub(super) fn endangered_slots(state: &ClusterState, live: &[NodeId]) -> SlotSet {
-    let is_endangered = |entry: &PlacementEntry| !entry.replicas.iter().any(|node| live.contains(node));
+/// Returns the slots with spans whose replicas are all down or report corrupt data. A foreign row of these may be the
+/// last copy.
+pub(super) fn endangered_slots(state: &ClusterState, live: &HeartbeatReports) -> SlotSet {
+    let is_intact = |node: &NodeId| live.get(node).is_some_and(|report| report.corrupt_items == 0);
+    let is_endangered = |entry: &PlacementEntry| !entry.replicas.iter().any(is_intact);
     let slots = (0..state.settings.slots).map(Slot);
     slots
         .filter(|slot| state.placement.history(*slot).iter().any(is_endangered))
@@ -71,7 +73,7 @@ fn is_moving(state: &ClusterState, slot: Slot, node: NodeId) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common_cluster::{SlotTransfer, TransferSpec};
+    use common_cluster::{HeartbeatReport, SlotTransfer, TransferSpec};
     use common_model::date::Date;
     use vtstorage_raft::testing::state_with_members;
 
@@ -113,13 +115,24 @@ mod tests {
     }
 
     #[test]
-    fn slots_without_a_live_replica_are_endangered() {
+    fn slots_without_a_live_and_intact_replica_are_endangered() {
         let mut state = state();
         state.placement.slots[1] = vec![entry(0, &[]), entry(3, &[X])];
         state.placement.slots[2] = vec![entry(0, &[X, Y])];
-        let endangered = |live: &[NodeId]| endangered_slots(&state, live).iter().collect::<Vec<_>>();
-        assert_eq!(endangered(&[X, Y]), [Slot(1)]);
-        assert_eq!(endangered(&[X]), [Slot(0), Slot(1)]);
+        let endangered = |live: &[(NodeId, u32)]| {
+            let report = |&(node, corrupt_items): &(NodeId, u32)| {
+                let report = HeartbeatReport {
+                    corrupt_items,
+                    ..HeartbeatReport::default()
+                };
+                (node, report)
+            };
+            let reports = live.iter().map(report).collect();
+            endangered_slots(&state, &reports).iter().collect::<Vec<_>>()
+        };
+        assert_eq!(endangered(&[(X, 0), (Y, 0)]), [Slot(1)]);
+        assert_eq!(endangered(&[(X, 0)]), [Slot(0), Slot(1)]);
+        assert_eq!(endangered(&[(X, 0), (Y, 1)]), [Slot(0), Slot(1)]);
     }
 
     #[test]

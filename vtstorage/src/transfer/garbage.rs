@@ -13,7 +13,7 @@ use super::foreign_slots::{endangered_slots, garbage_extent, has_pending_transfe
 use super::gc_progress::ReplicaGcProgress;
 use crate::job::BackgroundJob;
 use common_base::backoff::Backoff;
-use common_cluster::{ClusterCommand, ClusterState, Extent, NodeId, SlotSet};
+use common_cluster::{ClusterCommand, ClusterState, Extent, HeartbeatReports, NodeId, SlotSet};
 use common_model::ids::Epoch;
 use std::future::pending;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ struct GcPass {
     next: Option<DiscardCursor>,
     /// The first step that skipped a partition, and why.
     first_failure: Option<(DiscardCursor, StorageError)>,
-    /// The foreign slots that a step has left in place, because they had no live replica.
+    /// The foreign slots that a step has left in place, because they had no live and intact replica.
     spared_slots: SlotSet,
     dropped_spans: u64,
     needs_reclaim: bool,
@@ -84,8 +84,8 @@ impl GcPass {
         (state.sealed != earlier.sealed).then_some(Epoch(earlier.sealed.0 + 1))
     }
 
-    /// True if some of the spared slots have a live replica again.
-    fn has_spared_needlessly(&self, state: &ClusterState, live: &[NodeId]) -> bool {
+    /// True if some of the spared slots have a live and intact replica again.
+    fn has_spared_needlessly(&self, state: &ClusterState, live: &HeartbeatReports) -> bool {
         !self.spared_slots.is_empty() && !self.spared_slots.without(&endangered_slots(state, live)).is_empty()
     }
 
@@ -152,7 +152,8 @@ impl GcPass {
         let _guard = lock_extents(context).await;
         let state = context.cluster.newest_state().await?;
         let foreign = self.extent(context, &state);
-        let endangered = endangered_slots(&state, &context.cluster.wait_for_live_nodes().await?);
+        context.cluster.wait_for_live_nodes().await?;
+        let endangered = endangered_slots(&state, &context.cluster.heartbeat_reports());
         self.spared_slots.extend(&foreign.slot_set().intersection(&endangered));
         let extent = foreign.within(&foreign.slot_set().without(&endangered));
         if extent.is_empty() {
@@ -311,7 +312,9 @@ impl ReplicaGcJob {
             }
             // `keep-history` ends the transfers without a change of the placement.
             Some(pass) if !is_rebalancing && has_pending_transfers(&pass.state_at_start, id) => Some(Epoch(0)),
-            Some(pass) if pass.has_spared_needlessly(state, &self.context.cluster.live_nodes()) => Some(Epoch(0)),
+            Some(pass) if pass.has_spared_needlessly(state, &self.context.cluster.heartbeat_reports()) => {
+                Some(Epoch(0))
+            }
             Some(pass) => pass.first_outdated_epoch(state, id, min_garbage_percent),
             None => return Some(GcPass::new(state.clone(), min_garbage_percent)),
         };

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtstorage_engine::replicas::ReplicaStore;
 
-/// Returns the response to a pull. The caller has checked that the store is a complete replica of the extent.
+/// Returns the response to a pull. The caller has checked that the store is as complete as the pull requires.
 pub(crate) fn serve_pull(replicas: Arc<dyn ReplicaStore>, pull: SpanPullRequest) -> Result<PullItemStream, WriteError> {
     let SpanPullRequest { extent, scope, .. } = pull;
     let spans = match scope {

@@ -146,6 +146,7 @@ impl StepCopier<'_> {
             extent: self.extent.clone(),
             scope: PullScope::NextStep { from, max_bytes },
             version: self.version,
+            accepts_partial: false,
         };
         let remaining = TimeRange::new(from, UnixNanos::MAX);
         self.interruptible(ReplicaPull::describe_step(context, self.source, request, remaining))
@@ -163,6 +164,7 @@ impl StepCopier<'_> {
             extent: extent.clone(),
             scope: PullScope::Digests(DigestKind::Contents, starts),
             version: self.version,
+            accepts_partial: false,
         };
         let theirs = ReplicaPull::describe_step(context, self.source, request, starts);
         let ours = context
@@ -184,6 +186,7 @@ impl StepCopier<'_> {
             extent: extent.clone(),
             scope,
             version: self.version,
+            accepts_partial: false,
         };
         let mut pull = self
             .interruptible(ReplicaPull::open(context, self.source, request))

@@ -125,6 +125,7 @@ impl LostWalRepair {
                         extent: entry.clone(),
                         scope,
                         version: state.version,
+                        accepts_partial: false,
                     };
                     spans += self.fetch_entry(*from, request).await?;
                 }

@@ -79,6 +79,8 @@ pub struct SpanPullRequest {
     pub scope: PullScope,
     /// A state version in which the epochs are sealed. The source must apply it before it sends anything.
     pub version: u64,
+    /// True if the caller knows that the source is not a replica of the whole extent, and wants whatever it still has.
+    pub accepts_partial: bool,
 }
 
 /// An item of a pull response: any number of writes and blocks, followed by `End`.

@@ -32,8 +32,8 @@ pub fn plan_loss_recovery(state: &ClusterState, node: NodeId) -> Option<Extent> 
 }
 
 impl ClusterState {
-    /// True if `node` has dropped nothing of the extent since a pull was planned under `version`: it is a replica, or
-    /// keeps whatever it has because of a loss. An earlier plan could mistake such remains for a complete replica.
+    /// True if `node` keeps the spans of the extent that it fetches under a plan of this `version`: it is a replica, or
+    /// the plan belongs to the acceptance of their loss.
     pub fn retains(&self, node: NodeId, extent: &Extent, version: u64) -> bool {
         let acceptance = self.transfers.loss_acceptance.as_ref();
         let is_recovery = acceptance.is_some_and(|acceptance| acceptance.since <= version)

@@ -19,6 +19,7 @@ pub fn request_to_proto(pull: &SpanPullRequest) -> PullRequest {
     let mut request = PullRequest {
         version: pull.version,
         scope: Some(messages::extent_to_proto(&pull.extent)),
+        accepts_partial: pull.accepts_partial,
         ..PullRequest::default()
     };
     match pull.scope {
@@ -61,6 +62,7 @@ pub fn request_from_proto(request: &PullRequest) -> Result<SpanPullRequest, Writ
         version: request.version,
         extent: extent.ok_or_else(|| invalid("no scope"))?,
         scope: scope_from_proto(request),
+        accepts_partial: request.accepts_partial,
     })
 }
 
@@ -230,6 +232,7 @@ mod tests {
                 extent: Extent::all(16),
                 scope,
                 version: 3,
+                accepts_partial: true,
             };
             assert_eq!(request_from_proto(&request_to_proto(&pull)).unwrap(), pull);
         }

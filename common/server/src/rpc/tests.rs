@@ -495,6 +495,7 @@ fn message_encoding_matches_earlier_releases() {
         extent: extent.clone(),
         scope: common_cluster::PullScope::Day(Date(20_000)),
         version: 9,
+        accepts_partial: false,
     };
     check("pull", &pull_frames::request_to_proto(&pull));
     let digest = SlotDigest { spans: 2, sum: 3 };

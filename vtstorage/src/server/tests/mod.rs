@@ -371,6 +371,7 @@ async fn pulled_data_arrives_intact_with_its_end_marker() {
         extent: Extent::for_slots(1024, slots.clone()),
         scope: PullScope::Day(Date(20_000)),
         version,
+        accepts_partial: false,
     };
     let pulled: Vec<_> = node.pull(pull(1)).await.unwrap().collect().await;
     let digest = SlotDigest {

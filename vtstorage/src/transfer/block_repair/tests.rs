@@ -132,21 +132,46 @@ async fn spans_outside_the_requested_extent_are_not_stored() {
     assert_eq!(engine.stats().head_rows, 0);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn available_spans_are_fetched_even_if_others_are_lost() {
-    let dir = tempfile::tempdir().unwrap();
-    let engine = open(dir.path(), &[]);
-    let other = replica_with_spans(Epoch(2));
-    let context = transfer_context(Arc::new(other), engine.clone()).await;
-    assert_eq!(context.cluster.state().unwrap().settings.slots, 16);
-    let mut repair = begin(context, vec![corrupt_block(1), corrupt_block(2)]).await;
-    // Under the first epoch, this node was the only replica.
-    let outcome = repair
-        .repair_partition(TODAY, vec![corrupt_block(1), corrupt_block(2)])
-        .await;
+#[tokio::test]
+async fn spans_without_another_replica_are_fetched_from_former_owners_but_stay_damaged() {
+    let all = sample_spans(20);
+    let index = CorruptPart::index(TODAY, &StorageError::Closed);
+    // According to the placement, this node is the only replica of the first epoch.
+    for (parts, remaining) in [
+        (vec![corrupt_block(1), corrupt_block(2)], corrupt_block(1)),
+        (vec![index.clone()], index),
+    ] {
+        let local = TestStore::with_block(&all[..5]).await;
+        let other = TestStore::with_block(&all[5..10]).await;
+        other.write(Epoch(2), &all[10..]).await;
+        let source = other.engine.clone();
+        let serve = move |pull: SpanPullRequest| {
+            assert_eq!(pull.accepts_partial, !pull.extent.slots_at(Epoch(1)).is_empty());
+            serve_pull(source.clone(), pull).unwrap()
+        };
+        let context = testing::transfer_context(serve, local.engine.clone()).await;
+        let mut repair = begin(context, parts.clone()).await;
+        let outcome = repair.repair_partition(TODAY, parts).await;
+        assert!(matches!(outcome, Ok(BlockRepairOutcome::NoReplica)));
+        assert_eq!(local.spans(), all);
+        assert_eq!(repair.partly_repaired[&TODAY], [remaining]);
+    }
+}
+
+#[tokio::test]
+async fn damage_is_not_unrepairable_while_a_possible_former_owner_is_unreachable() {
+    let local = TestStore::new();
+    let other = Arc::new(MockSourceReplica::default());
+    let context = transfer_context(other.clone(), local.engine.clone()).await;
+    let mut repair = begin(context, vec![corrupt_block(1)]).await;
+    let down = WriteError::Unavailable("down".into());
+    for error in [down.clone(), down, WriteError::Storage("corrupt".into())] {
+        *other.pull_error.lock() = Some(error);
+        let failed = repair.repair_partition(TODAY, vec![corrupt_block(1)]).await;
+        assert!(matches!(failed, Err(TransferError::Source(_))));
+    }
+    let outcome = repair.repair_partition(TODAY, vec![corrupt_block(1)]).await;
     assert!(matches!(outcome, Ok(BlockRepairOutcome::NoReplica)));
-    assert_contains_exactly(&engine.view(), spans(0, 10, 1));
-    assert_eq!(repair.partly_repaired[&TODAY], [corrupt_block(1)]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
