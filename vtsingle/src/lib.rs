@@ -46,7 +46,7 @@ pub enum SingleNodeError {
     Storage(#[from] StorageError),
     #[error(
         "--storageDataPath={0} holds the data of a storage node that belongs to {1}: start vtstorage on it, or give \
-         vtsingle an empty directory"
+         vtsingle another directory"
     )]
     ClusterDirectory(String, String),
 }

@@ -128,6 +128,39 @@ fn dead_node_with_the_only_replica_is_removed_by_following_the_status() {
     load.check(&cluster.select[0]);
 }
 
+#[test]
+fn removed_node_returns_with_the_hints_that_are_the_only_copy() {
+    let _turn = under_load::acquire_cluster_permit();
+    let mut cluster = fast_rebalancing_layout().replication_factor(1).start();
+    cluster.wait_in_sync();
+    cluster.storage[1].kill();
+    let load = under_load::load(50);
+    load.run(0, &cluster.insert_urls()[0], 50);
+    cluster.wait("other nodes store hints for the stopped node", || has_hints(&cluster));
+    // Admin requests go to the first node, so the holder takes the last place.
+    if !holds_hints(&cluster, 2) {
+        cluster.storage.swap(0, 2);
+    }
+    let holder = json!({ "node": cluster.storage[2].http_addr().to_string() }).to_string();
+    cluster.storage[2].kill();
+    cluster.storage[1].start_again();
+
+    let member_count = |cluster: &Cluster| cluster.status("/cluster/members")["members"].as_array().map(Vec::len);
+    let request = |path| cluster.storage[0].admin_request(path, "application/json", holder.as_bytes());
+    cluster.wait("the holder is replaced", || request("/cluster/repair").0 == 200);
+    cluster.wait("the holder is removed", || {
+        request("/cluster/remove");
+        member_count(&cluster) == Some(2)
+    });
+    wait_for_loss(&cluster);
+
+    cluster.storage[2].start_again();
+    cluster.wait("the holder has rejoined", || member_count(&cluster) == Some(3));
+    cluster.admin_request("/cluster/repair", &json!({ "accept_loss": true }));
+    wait_for_counts(&cluster, &load);
+    load.check(&cluster.select[0]);
+}
+
 fn wait_for_loss(cluster: &Cluster) {
     cluster.wait("the loss is detected", || {
         cluster.status("/cluster/status")["lost_slots"].as_u64() > Some(0)
@@ -140,11 +173,13 @@ fn wait_for_counts(cluster: &Cluster, load: &Workload) {
     });
 }
 
+fn holds_hints(cluster: &Cluster, node: usize) -> bool {
+    let (_, metrics) = cluster.storage[node].get("/metrics");
+    let mut hints = metrics.lines().filter(|line| line.starts_with("vt_hints{"));
+    hints.any(|line| !line.ends_with(" 0"))
+}
+
 /// True if the first or the third node holds hints for another node.
 fn has_hints(cluster: &Cluster) -> bool {
-    [0, 2].iter().any(|node| {
-        let (_, metrics) = cluster.storage[*node].get("/metrics");
-        let mut hints = metrics.lines().filter(|line| line.starts_with("vt_hints{"));
-        hints.any(|line| !line.ends_with(" 0"))
-    })
+    holds_hints(cluster, 0) || holds_hints(cluster, 2)
 }

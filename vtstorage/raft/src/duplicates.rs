@@ -26,9 +26,9 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) fn duplicate_node_message(addr: &str) -> String {
     format!(
         "{addr} runs with the same data as this node: one disk is a copy of the other, or both were restored as the \
-         same node. Empty this node's --storageDataPath. To join it as a new node, start it without restore flags. To \
-         restore it, give it its own --storage.restoreNode or snapshot, and list only the hosts of this restore in \
-         --cluster.peers"
+         same node. Move this node's --storageDataPath aside and keep it: it may have spans that the other lacks. To \
+         join it as a new node, start it without restore flags. To restore it, give it its own --storage.restoreNode \
+         or snapshot, and list only the hosts of this restore in --cluster.peers"
     )
 }
 

@@ -155,8 +155,8 @@ pub(super) async fn check_for_rollback(
     let exported = fetch_raft_state(peers, &located, &local, &others).await?;
     if must_fetch_state && exported.is_none() {
         return Err(io::Error::other(
-            "the running cluster has rejected this restored node. To join it as a new node, empty its \
-             --storageDataPath, and start it without restore flags",
+            "the running cluster has rejected this restored node. To join it as a new node, move its \
+             --storageDataPath aside and keep it, and start the node without restore flags",
         ));
     }
     let put = move |disk: &dyn MetaDisk, batch: &mut MetaBatch| {
@@ -192,7 +192,7 @@ async fn require_all_members(
             return Err(io::Error::other(format!(
                 "this node has restored its backup again, and the member at {addr} is missing, so rejoining could lose \
                  newer spans. Put this node's previous data directory back, or start that member first. If both are \
-                 lost, empty --storageDataPath, and start this node without restore flags"
+                 lost, move --storageDataPath aside and keep it, and start this node without restore flags"
             )));
         }
     }

@@ -29,8 +29,8 @@ pub(crate) fn next_step(local: &NodeIntroduction, responses: &[NodeIntroduction]
         |other: &&NodeIntroduction| other.member.id == local.member.id && other.member.addr != local.member.addr;
     if let Some(copy) = responses.iter().find(is_copy) {
         return JoinStep::Wait(format!(
-            "{} has the same id as this node, because one of them runs on a copy of the other's data: empty the \
-             --storageDataPath of one of them",
+            "{} has the same id as this node, because one of them runs on a copy of the other's data: move the \
+             --storageDataPath of the copy aside, and keep it if it has spans that the original lacks",
             copy.member.addr
         ));
     }

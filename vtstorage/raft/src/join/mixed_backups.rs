@@ -100,11 +100,11 @@ fn describe(own_backup: &BackupIdentity, mismatch: &BackupMismatch) -> String {
         ""
     };
     format!(
-        "the snapshots belong to different backups: this node was restored from {own_backup}, but {} from {}.{cause} Empty \
-         the --storageDataPath of each node with the wrong snapshot, and restore it from the same backup as the \
-         others. If that snapshot is lost, start the node empty and without --storage.restoreFrom: it copies its data \
-         from the other replicas. If the nodes are meant to be separate clusters, correct --cluster.peers. See \
-         docs/operate/snapshots.md",
+        "the snapshots belong to different backups: this node was restored from {own_backup}, but {} from {}.{cause} Move \
+         the --storageDataPath of each node with the wrong snapshot aside, and restore it from the same backup as the \
+         others. If that snapshot is lost, start the node without --storage.restoreFrom: it copies its data from the \
+         other replicas. Keep the old directories until `vtctl status` reports no lost_slots. If the nodes are meant \
+         to be separate clusters, correct --cluster.peers. See docs/operate/snapshots.md",
         mismatch.addrs.join(", "),
         mismatch.backup
     )

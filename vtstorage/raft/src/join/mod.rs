@@ -123,7 +123,8 @@ async fn join(
     if core.info.standalone {
         wait_logger.log(
             "this node contains spans from standalone use, so it can only bootstrap a new cluster. To join an \
-             existing cluster, empty its --storageDataPath",
+             existing cluster, give it another --storageDataPath. Keep this one: `vtctl import` can copy its spans \
+             from a vtsingle that runs on it",
         );
         return Ok(());
     }

@@ -1,9 +1,7 @@
 //! Keeps a node in its cluster: the node joins again if it was removed while it was down or partitioned.
 
 use super::probe::{probe_addrs, probe_peers};
-use super::{
-    DISCOVERY_INTERVAL, JOIN_TIMEOUT, JoinWaitLogger, LEADER_SILENCE_TIMEOUT, PeerDiscovery, locate_moved_members,
-};
+use super::{DISCOVERY_INTERVAL, JOIN_TIMEOUT, LEADER_SILENCE_TIMEOUT, PeerDiscovery, locate_moved_members};
 use crate::core::ClusterCore;
 use crate::moved_members::pre_restore_addr;
 use crate::peer::LeaseOutcome;
@@ -59,15 +57,13 @@ async fn check_membership(core: &ClusterCore) {
     }
 }
 
-/// Joins the cluster again if this node was removed while it was down. Its data no longer counts then, so it is
-/// equivalent to a new node. Returns once it is a member.
+/// Joins the cluster again if this node was removed while it was down. It returns as a new member, whose spans and hints
+/// are used only where they count as lost. Returns once it is a member.
 ///
-/// A drained node stays out until it is restarted or asked to rejoin, because it is meant to be stopped. A node that
-/// holds hints stays out too: its hints were abandoned when it was removed, and would reach only one replica.
+/// A drained node stays out until it is restarted or asked to rejoin, because it is meant to be stopped.
 async fn rejoin_if_removed(core: &ClusterCore, discovery: &PeerDiscovery) {
     let Some(cluster) = core.identity.cluster() else { return };
     let mut is_member = core.is_member.subscribe();
-    let mut wait_logger = JoinWaitLogger::default();
     loop {
         // A node that was down for long may not know any leader, and then gets no response.
         drop(timeout(LEADER_SILENCE_TIMEOUT, is_member.wait_for(Option::is_some)).await);
@@ -75,26 +71,14 @@ async fn rejoin_if_removed(core: &ClusterCore, discovery: &PeerDiscovery) {
             return;
         }
         let state = core.state();
-        let members = || state.iter().flat_map(|state| state.members.values());
-        let member_addrs = members().filter(|member| pre_restore_addr(&member.addr).is_none());
+        let members = state.iter().flat_map(|state| state.members.values());
+        let member_addrs = members.filter(|member| pre_restore_addr(&member.addr).is_none());
         let member_addrs = member_addrs.map(|member| (member.addr.clone(), member.addr.clone()));
         let mut probe = probe_addrs(core, member_addrs.collect()).await;
         probe.responses.extend(probe_peers(core, discovery).await.responses);
         locate_moved_members(core, &probe);
         if let Some(addr) = core.displaced_by(probe.responses.values()) {
             return core.exit_as_displaced(&addr).await;
-        }
-        // A restored node is a member according to its backup, and has not been removed since.
-        let is_restored = members().any(|member| member.id == core.id() && pre_restore_addr(&member.addr).is_some());
-        if !is_restored && members().any(|member| core.store.hints_for(member.id) > 0) {
-            if *is_member.borrow() == Some(false) {
-                wait_logger.log(
-                    "this node was removed from the cluster while it held hints for other nodes; start it with an \
-                     empty data directory",
-                );
-            }
-            sleep(DISCOVERY_INTERVAL).await;
-            continue;
         }
         let own_introduction = core.introduction();
         for (addr, response) in probe.responses {

@@ -488,9 +488,9 @@ async fn verify_peer_cluster(core: &ClusterCore, discovery: &PeerDiscovery) {
         && let Some((addr, other)) = join::find_foreign_peer(core, discovery).await
     {
         core.fail(format!(
-            "the data belongs to cluster {own_cluster}, but {addr} belongs to cluster {other}: correct --cluster.peers, or, \
-             if nothing in --storageDataPath is still needed, start with an empty directory to join cluster {other}. \
-             For that, also remove any --storage.restore* flags"
+            "the data belongs to cluster {own_cluster}, but {addr} belongs to cluster {other}: correct --cluster.peers. \
+             To join cluster {other} instead, move --storageDataPath aside and keep it, because that cluster does not \
+             have its spans, and remove any --storage.restore* flags"
         ));
     }
 }

@@ -107,8 +107,8 @@ impl MemberReconciler {
             tracing::error!(
                 %node,
                 "the disk of a storage node was rolled back, or a second process runs on a copy of it. The node \
-                 fetches the missing data from other nodes. If two processes are running, stop one and empty its \
-                 --storageDataPath"
+                 fetches the missing data from other nodes. If two processes are running, stop the copy, and keep \
+                 its --storageDataPath: it may have spans that the other lacks"
             );
             if !record_data_loss(core, node).await {
                 return Ok(());
