@@ -69,11 +69,15 @@ pub(super) struct ReplicaSync<'a> {
 }
 
 impl ReplicaSync<'_> {
-    /// Compares each partition of which the source has spans, and returns the parts that differ.
-    pub(super) async fn differing_partitions(&self, extent: &Extent) -> Result<Vec<(Date, Extent)>, TransferError> {
+    /// Compares each partition from `first_day` on of which the source has spans, and returns the parts that differ.
+    pub(super) async fn differing_partitions(
+        &self,
+        extent: &Extent,
+        first_day: Date,
+    ) -> Result<Vec<(Date, Extent)>, TransferError> {
         let mut partitions = Vec::new();
         for entry in self.state.split_by_entry(extent) {
-            let mut remaining = Some(compared_range(self.state));
+            let mut remaining = Some(TimeRange::new(first_day.start(), UnixNanos::MAX));
             while let Some(range) = remaining {
                 let theirs = self.source_digests(DigestKind::Partition, &entry, range).await?;
                 remaining = range.after(theirs.end);

@@ -53,9 +53,11 @@ impl LossRecoveryJob {
         let context = &*self.context;
         let node = context.cluster.id();
         context.replicas.apply_state(state);
+        // Unlike verification, this covers the trash and the partitions that await their upload: there is no later chance.
+        let first_day = state.first_stored_day().max(state.tiering.moved_before);
         for source in state.members.keys().copied().filter(|source| *source != node) {
             let sync = ReplicaSync { context, state, source };
-            for (day, differing) in sync.differing_partitions(extent).await? {
+            for (day, differing) in sync.differing_partitions(extent, first_day).await? {
                 // The source may be ahead of this node, and have removed spans on purpose.
                 context.cluster.newest_state().await?;
                 let spans = sync.fetch_missing(&differing, day.time_range()).await?;
@@ -70,3 +72,6 @@ impl LossRecoveryJob {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -113,7 +113,8 @@ impl VerificationJob {
     async fn compare(&mut self, state: &ClusterState, source: NodeId, shared: &Extent) -> Result<(), TransferError> {
         let context = &*self.context.clone();
         let sync = ReplicaSync { context, state, source };
-        for (day, differing) in sync.differing_partitions(shared).await? {
+        let first_day = compared_range(state).start.day();
+        for (day, differing) in sync.differing_partitions(shared, first_day).await? {
             self.reconcile(&sync, differing, day).await?;
         }
         Ok(())
