@@ -54,23 +54,9 @@ impl HintRecipient for RedirectingHintRecipient {
             let node = (self.route)(owner).ok_or_else(not_a_member_error)?;
             let epoch = state.epoch;
             let write = write_for_slots(&write, &slots, &state).await?;
-            redirect(&*node, ReplicaWrite { epoch, ..write }).await?;
+            node.redirect_hint(self.target, ReplicaWrite { epoch, ..write }).await?;
         }
         Ok(())
-    }
-}
-
-/// Sends a hint as a regular write: its new epoch must be open, so that it cannot be sealed before all spans have
-/// arrived.
-async fn redirect(node: &dyn PeerNode, write: ReplicaWrite) -> Result<(), WriteError> {
-    match node.write(write.clone()).await {
-        // The limits on detached events do not apply to hints. The second write stores nothing, but confirms that the
-        // epoch was still open.
-        Err(WriteError::Overloaded { .. } | WriteError::Invalid(_)) => {
-            node.deliver_hint(write.clone()).await?;
-            node.write(write).await
-        }
-        result => result,
     }
 }
 

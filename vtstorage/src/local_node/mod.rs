@@ -146,6 +146,20 @@ impl LocalNode {
         Ok((state, guard))
     }
 
+    /// Stores a write if its epoch is open, and keeps transfers of that epoch waiting until then.
+    async fn write_in_open_epoch(&self, write: ReplicaWrite, exemptions: WriteExemptions) -> Result<(), WriteError> {
+        let (state, guard) = self.admit_write(&write).await?;
+        // The sender may not know yet that a disk was lost.
+        let is_late = write.epoch < state.epoch && write.slots().any(|slot| state.placement.is_lost(slot, write.epoch));
+        if is_late || !self.is_incarnation_registered(&state) {
+            return Err(WriteError::StaleEpoch(write.epoch.0));
+        }
+        self.written_bytes.add(write.length.into());
+        let stored = self.store(write, &state, exemptions).await;
+        drop(guard);
+        stored
+    }
+
     /// Stores a write. If the store would drop some of its spans as too old, the newest cluster state decides that: the
     /// sender may have accepted them under a state that this node has not received yet.
     async fn store(
@@ -279,16 +293,7 @@ fn peer_unavailable(error: PeerError) -> WriteError {
 #[boxed_async]
 impl StorageNode for LocalNode {
     async fn write(&self, write: ReplicaWrite) -> Result<(), WriteError> {
-        let (state, guard) = self.admit_write(&write).await?;
-        // The sender may not know yet that a disk was lost.
-        let is_late = write.epoch < state.epoch && write.slots().any(|slot| state.placement.is_lost(slot, write.epoch));
-        if is_late || !self.is_incarnation_registered(&state) {
-            return Err(WriteError::StaleEpoch(write.epoch.0));
-        }
-        self.written_bytes.add(write.length.into());
-        let stored = self.store(write, &state, WriteExemptions::default()).await;
-        drop(guard);
-        stored
+        self.write_in_open_epoch(write, WriteExemptions::default()).await
     }
 
     async fn hint(&self, target: NodeId, generation: u64, write: ReplicaWrite) -> Result<(), WriteError> {
@@ -408,6 +413,16 @@ impl PeerNode for LocalNode {
         self.store(write, &state, exemptions).await?;
         // Sync before responding, because the hint is deleted afterwards. If this host then lost the spans, other
         // replicas could not tell that they arrived here recently: they have had them for a long time.
+        Ok(self.replicas.sync().await?)
+    }
+
+    async fn redirect_hint(&self, _: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
+        let exemptions = WriteExemptions {
+            event_limits: true,
+            ..WriteExemptions::default()
+        };
+        self.write_in_open_epoch(write, exemptions).await?;
+        // Regardless of `--storage.walSync`, because the hint is deleted afterwards.
         Ok(self.replicas.sync().await?)
     }
 

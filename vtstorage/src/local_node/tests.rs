@@ -270,6 +270,9 @@ async fn write_for_a_lost_disk_is_not_stored_under_an_epoch_that_is_never_read()
     // Another node has stored the write as a hint for this node.
     let hint = replica_write(1, before.epoch, slots);
     local.deliver_hint(hint.clone()).await.unwrap_err();
+    let rejected = local.redirect_hint(cluster.id(), hint.clone()).await;
+    assert!(matches!(rejected, Err(WriteError::StaleEpoch(_))), "{rejected:?}");
+    assert!(engine.epochs().is_empty());
     let local = Arc::new(local);
     let recipients = hint_recipient_lookup(
         Arc::new(move |_| Some(local.clone() as Arc<dyn PeerNode>)),

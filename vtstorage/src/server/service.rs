@@ -213,7 +213,12 @@ impl Storage for StorageService {
     }
 
     async fn write(&self, frames: Request<Streaming<WriteFrame>>) -> Result<Response<Done>, Status> {
-        let write = |node: Arc<dyn PeerNode>, write, _| async move { node.write(write).await };
+        let write = |node: Arc<dyn PeerNode>, write, hint| async move {
+            match hint {
+                Some((target, _)) => node.redirect_hint(target, write).await,
+                None => node.write(write).await,
+            }
+        };
         self.handle_write(frames, write).await
     }
 

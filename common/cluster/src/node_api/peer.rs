@@ -109,6 +109,15 @@ pub trait PeerNode: StorageNode {
     /// As for [`StorageNode::write`], except that the epoch is never rejected.
     async fn deliver_hint(&self, write: ReplicaWrite) -> Result<(), WriteError>;
 
+    /// Stores a hint for `target`, whose spans count as lost, under the epoch of a new write. The limits on detached
+    /// events do not apply, because they are already acknowledged.
+    ///
+    /// # Errors
+    /// As for [`StorageNode::write`]. The epoch must be open, so that no transfer can miss the spans.
+    async fn redirect_hint(&self, _target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
+        self.write(write).await
+    }
+
     /// Returns the amount of hints that the node stores for `target`.
     async fn hints_for(&self, target: NodeId) -> Result<HintCount, WriteError>;
 

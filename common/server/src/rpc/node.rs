@@ -376,6 +376,11 @@ impl PeerNode for StorageNodeClient {
         to_unit_result(self.client.clone().deliver(frames).await)
     }
 
+    async fn redirect_hint(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
+        let frames = stream::iter(write_frames::frames(write, Some((target, RELAY_GENERATION)))?);
+        to_unit_result(self.client.clone().write(frames).await)
+    }
+
     async fn hints_for(&self, target: NodeId) -> Result<HintCount, WriteError> {
         let request = HintsForRequest { node: target.0 };
         let count = to_write_result(self.client.clone().hints_for(request).await)?;

@@ -168,6 +168,11 @@ impl PeerNode for FakeStorageNode {
         Ok(())
     }
 
+    async fn redirect_hint(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
+        self.writes.lock().push((write, Some((target, u64::MAX))));
+        Ok(())
+    }
+
     async fn hints_for(&self, target: NodeId) -> Result<HintCount, WriteError> {
         Ok(HintCount {
             hints: target.0,
@@ -316,10 +321,12 @@ async fn calls_and_their_results_round_trip() {
     node.write(test_write(10)).await.unwrap();
     node.hint(NodeId(6), 7, test_write(20)).await.unwrap();
     node.deliver_hint(test_write(30)).await.unwrap();
+    node.redirect_hint(NodeId(8), test_write(40)).await.unwrap();
     let expected = [
         (test_write(10), None),
         (test_write(20), Some((NodeId(6), 7))),
         (test_write(30), None),
+        (test_write(40), Some((NodeId(8), u64::MAX))),
     ];
     assert_eq!(*fake.writes.lock(), expected);
 
