@@ -92,16 +92,16 @@ pub(super) fn unavailable_error(
     let separator = if causes.is_empty() { "" } else { ": " };
     let mut remedies = Vec::new();
     let unreachable_count = nodes.get(&NodeProblem::Unreachable).map_or(0, Vec::len);
-    if unreachable_count > 0 {
-        remedies.push(if is_probably_isolated(unreachable_count, state) {
-"Start the unreachable nodes. If they are running, this vtselect is cut off from them: fix the network, and do not \
-                 repair anything with vtctl. If they were restored from a backup, restart this vtselect."
-} else {
-"Start the unreachable nodes; `vtctl repair` replaces one that is permanently lost."
-});
+    if is_probably_isolated(unreachable_count, state) {
+        remedies.push(
+            "Start the unreachable nodes. If they are running, this vtselect is cut off from them: fix the network, \
+             and do not repair anything with vtctl. If they were restored from a backup, restart this vtselect.",
+        );
+    } else if unreachable_count > 0 {
+        remedies.push("Start the unreachable nodes. If one is permanently lost, `vtctl status` shows the next step.");
     }
     if lost_slots > 0 {
-        remedies.push("After `vtctl discard-lost-spans`, results without these spans count as complete.");
+        remedies.push("For the spans without replicas, `vtctl status` shows the next step.");
     }
     remedies.push("Set allow_partial_response=1 to get a partial result from the available data.");
     QueryError::Unavailable(format!(

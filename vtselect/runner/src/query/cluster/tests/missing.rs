@@ -25,6 +25,7 @@ async fn error_names_the_unavailable_nodes_and_remedies() {
         "stale replica",
         "node-2",
         "Start the unreachable nodes",
+        "`vtctl status`",
         "allow_partial_response=1",
     ] {
         assert!(text.contains(part), "{part}: {text}");
@@ -49,7 +50,7 @@ async fn error_reports_permanently_lost_data() {
         |slot, _| if slot < 4 { vec![] } else { vec![1] },
     ));
     let text = unavailable_message(fixture.query(&counts(), false).await);
-    for part in ["4 of 16 slots", "lost all its replicas", "discard-lost-spans"] {
+    for part in ["4 of 16 slots", "lost all its replicas", "`vtctl status`"] {
         assert!(text.contains(part), "{part}: {text}");
     }
 }
