@@ -53,6 +53,7 @@ impl ClusterModel {
             owners,
             standalone: Some(NodeId(1)),
             last_day: Date(100),
+            closed_before: None,
         };
         apply(&mut state, &init).unwrap();
         let mut model = Self {

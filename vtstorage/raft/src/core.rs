@@ -131,6 +131,11 @@ pub trait LocalStore: Send + Sync + 'static {
     /// Returns the latest day for which the store currently accepts spans.
     fn last_day(&self) -> Date;
 
+    /// Returns the first writable day, if the store has made partitions read-only while it ran standalone.
+    fn standalone_closed_before(&self) -> Option<Date> {
+        None
+    }
+
     /// Returns the newest day that has stored spans, or 0 if there are none.
     fn newest_day(&self) -> Date {
         Date::MIN

@@ -153,12 +153,17 @@ impl StandaloneImportJob {
 mod tests {
     use super::*;
     use crate::lifecycle::metadata_store::LocalMetadataStore;
-    use common_cluster::{ErasureId, ErasureRequest, STANDALONE_NODE, TenantPolicy, TieringFolder};
+    use common_cluster::{
+        ClusterId, ClusterSettings, ErasureId, ErasureRequest, NodeId, STANDALONE_NODE, TenantPolicy, TieringFolder,
+        apply,
+    };
     use common_model::date::Date;
     use common_model::erasure::{ErasureList, ErasureTarget};
     use common_model::ids::TenantId;
+    use common_server::rpc::state::{state_frame, state_from_frame};
     use vtstorage_engine::store::StorageConfig;
     use vtstorage_engine::store::testing::{TODAY, config, environment, open};
+    use vtstorage_raft::testing::new_member;
 
     fn submit(id: u64) -> ClusterCommand {
         let request = ErasureRequest {
@@ -177,6 +182,49 @@ mod tests {
             unsearched: [].into(),
         };
         ClusterCommand::Erase(ErasureChange::Submit(request.into()))
+    }
+
+    #[test]
+    fn insert_nodes_reject_read_only_days_before_and_after_the_import() {
+        let before = TODAY - 3;
+        let imported = DownsamplingState::with_closed_before(before);
+        let adopt = ClusterCommand::Downsampling(DownsamplingChange::Adopt(imported.into()));
+        let create = |closed_before| {
+            let init = ClusterCommand::Init {
+                cluster: ClusterId(1),
+                settings: ClusterSettings {
+                    replication_factor: 1,
+                    slots: 1,
+                    retention_seconds: 30 * 86_400,
+                },
+                members: vec![new_member(1)],
+                owners: vec![vec![NodeId(1)]],
+                standalone: Some(NodeId(1)),
+                last_day: TODAY,
+                closed_before,
+            };
+            let upgrade = ClusterCommand::RaiseLevel {
+                level: FeatureLevel::NEWEST,
+                members: [NodeId(1)].into(),
+            };
+            let mut state = None;
+            for command in [init, upgrade] {
+                apply(&mut state, &command).unwrap();
+            }
+            state.unwrap()
+        };
+        let seen_by_insert_nodes = |state: &ClusterState| {
+            let received = state_from_frame(state_frame(Some(state), 0)).unwrap();
+            received.unwrap().downsampling.closed_before()
+        };
+        let mut state = create(Some(before));
+        assert_eq!(seen_by_insert_nodes(&state), before);
+        state.apply(&adopt).unwrap();
+        assert_eq!(seen_by_insert_nodes(&state), before);
+
+        let mut earlier_release = create(None);
+        earlier_release.apply(&adopt).unwrap();
+        assert_eq!(state, earlier_release);
     }
 
     #[tokio::test]

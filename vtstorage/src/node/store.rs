@@ -126,6 +126,10 @@ impl LocalStore for EngineStoreAdapter {
         day_from_now(self.future_retention)
     }
 
+    fn standalone_closed_before(&self) -> Option<Date> {
+        Some(self.engine.standalone_state().downsampling.closed_before()).filter(|day| *day > Date::MIN)
+    }
+
     fn newest_day(&self) -> Date {
         self.engine.newest_day()
     }

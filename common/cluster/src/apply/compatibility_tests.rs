@@ -58,6 +58,7 @@ fn history() -> Vec<ClusterCommand> {
             owners: owners([&[1, 2], &[2, 3]]),
             standalone: Some(NodeId(1)),
             last_day: Date(100),
+            closed_before: None,
         },
         ClusterCommand::MarkStale { node },
         ClusterCommand::BeginClearStale { node, generation: 1 },

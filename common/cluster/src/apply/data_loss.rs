@@ -259,6 +259,7 @@ mod tests {
             owners: owners.into(),
             standalone: None,
             last_day: Date::MIN,
+            closed_before: None,
         };
         let level = ClusterCommand::RaiseLevel {
             level,

@@ -383,6 +383,7 @@ impl DownsamplingState {
             differing_slots: SlotSet::new(),
             closing_paused_until: self.closing_paused_until,
             reopened: imported.reopened.clone(),
+            standalone_closed_before: None,
         };
         Ok(())
     }

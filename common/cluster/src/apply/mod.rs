@@ -40,6 +40,7 @@ use data_loss::{
 };
 use split_brain::rejoin_branch;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// Applies a command. Every command that changes the state increments the version, and every placement change
 /// increments the epoch.
@@ -91,6 +92,7 @@ fn init(command: &ClusterCommand) -> Result<ClusterState, CommandRejection> {
         owners,
         standalone,
         last_day,
+        closed_before,
     } = command
     else {
         return Err(CommandRejection::NotInitialised);
@@ -102,6 +104,7 @@ fn init(command: &ClusterCommand) -> Result<ClusterState, CommandRejection> {
     }
     check_owners(&state, owners)?;
     state.placement = Placement::new(owners.clone());
+    Arc::make_mut(&mut state.downsampling).standalone_closed_before = *closed_before;
     // All data that the node wrote while standalone is under epoch 0 and stays on that node until it is moved.
     if let Some(node) = standalone {
         require_member(&state, *node)?;

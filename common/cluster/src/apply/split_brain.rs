@@ -99,6 +99,7 @@ mod tests {
             owners: vec![vec![ONE, TWO], vec![TWO, THREE]],
             standalone: None,
             last_day: Date::MIN,
+            closed_before: None,
         };
         apply(&mut state, &init).unwrap();
         state.unwrap()

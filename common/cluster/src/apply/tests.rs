@@ -33,6 +33,7 @@ fn init(nodes: u64, replication_factor: u8, standalone: Option<u64>) -> ClusterC
         owners,
         standalone: standalone.map(NodeId),
         last_day: Date(100),
+        closed_before: None,
     }
 }
 

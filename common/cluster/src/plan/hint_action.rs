@@ -108,6 +108,7 @@ mod tests {
             owners: vec![vec![LOST], vec![HOLDER]],
             standalone: None,
             last_day: Date::MIN,
+            closed_before: None,
         };
         let upgrade = ClusterCommand::RaiseLevel {
             level: FeatureLevel::NEWEST,

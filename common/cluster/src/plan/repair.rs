@@ -64,6 +64,7 @@ mod tests {
             owners: vec![vec![X, Y]; usize::from(SLOTS)],
             standalone: None,
             last_day: Date::MIN,
+            closed_before: None,
         };
         let place = ClusterCommand::Place {
             epoch: Epoch(1),

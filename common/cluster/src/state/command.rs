@@ -26,6 +26,9 @@ pub enum ClusterCommand {
         standalone: Option<NodeId>,
         /// The latest day that any span written so far can belong to. Only meaningful with `standalone`.
         last_day: Date,
+        /// See [`crate::DownsamplingState::standalone_closed_before`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        closed_before: Option<Date>,
     },
     /// Adds a member, in sync and without slots.
     AddMember(NewMember),

@@ -41,6 +41,10 @@ pub struct DownsamplingState {
     /// rows from that epoch on belong to the partition, whichever variant is visible.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub reopened: BTreeMap<Date, Epoch>,
+    /// The first writable day of the standalone store that has created the cluster, until its state is imported. No
+    /// command depends on this, so members of a release without it still reach the same state.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standalone_closed_before: Option<Date>,
 }
 
 /// An administrator's request to accept spans for old days again.
@@ -191,6 +195,13 @@ impl DownsamplingState {
         self.read_only_boundaries
             .last()
             .map_or(Date::MIN, |boundary| boundary.before)
+    }
+
+    /// Returns the first day that insert nodes accept. Spans of a standalone store's cold partitions would be dropped
+    /// when those are imported.
+    pub fn first_accepted_day(&self) -> Date {
+        let pending = self.standalone_closed_before.filter(|_| self.attempts == 0);
+        self.closed_before().max(pending.unwrap_or(Date::MIN))
     }
 
     /// Returns the day on which closing resumes, if an administrator has paused it.

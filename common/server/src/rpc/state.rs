@@ -112,7 +112,7 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         duty: Some(lease_to_proto(*lease)),
         level: if *level > FeatureLevel::FIRST { level.0 } else { 0 },
         tenants: tenants_to_proto(tenants),
-        closed_before: downsampling.closed_before().0,
+        closed_before: downsampling.first_accepted_day().0,
         // Correcting a clock may have lowered `read_before` since the loss.
         bucket_only_before: bucket.bucket_only_before.min(bucket.read_before).0,
         readers: readers.current.iter().map(|node| node.0).collect(),

@@ -211,6 +211,7 @@ fn init_command(core: &ClusterCore, cluster: ClusterId, members: Vec<NewMember>)
         owners,
         standalone: core.info.standalone.then(|| core.id()),
         last_day: core.store.last_day(),
+        closed_before: core.store.standalone_closed_before(),
     }
 }
 
