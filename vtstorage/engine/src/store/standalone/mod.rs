@@ -40,7 +40,7 @@ enum Durability {
     /// The change fails unless it is on disk.
     Synced,
     /// The change also takes effect on a full disk, where it may be the only way to free space. A later round persists
-    /// it. It needs no sync of its own, because dropping a partition syncs everything before it.
+    /// it then.
     BestEffort,
 }
 
@@ -232,7 +232,10 @@ impl StoreInner {
         durability: Durability,
     ) -> Result<(), StorageError> {
         let uptime = (self.context.environment.uptime)();
-        let write = || LifecycleRecord::from_state(state).write(&self.rocks);
+        let write = || {
+            LifecycleRecord::from_state(state).write(&self.rocks)?;
+            self.rocks.sync()
+        };
         let is_due = writer.persisted.as_ref().is_none_or(|(persisted, since)| {
             day_boundaries(persisted) != day_boundaries(state)
                 || (persisted != state && uptime.saturating_sub(*since) >= PERSIST_INTERVAL)
@@ -242,7 +245,6 @@ impl StoreInner {
                 // If only the sync fails, the record is ahead of the state, and the next round must overwrite it.
                 writer.persisted = None;
                 write()?;
-                self.rocks.sync()?;
             }
             Durability::BestEffort if is_due => match write() {
                 Err(StorageError::DiskFull(_)) => return Ok(()),
