@@ -160,7 +160,7 @@ mod tests {
     use common_model::date::Date;
     use common_model::erasure::{ErasureList, ErasureTarget};
     use common_model::ids::TenantId;
-    use common_server::rpc::state::{state_frame, state_from_frame};
+    use common_server::rpc::{state_frame, state_from_frame};
     use vtstorage_engine::store::StorageConfig;
     use vtstorage_engine::store::testing::{TODAY, config, environment, open};
     use vtstorage_raft::testing::new_member;

@@ -123,8 +123,7 @@ async fn join(
     if core.info.standalone {
         wait_logger.log(
             "this node contains spans from standalone use, so it can only bootstrap a new cluster. To join an \
-             existing cluster, give it another --storageDataPath. Keep this one: `vtctl import` can copy its spans \
-             from a vtsingle that runs on it",
+             existing cluster, give it another --storageDataPath, and keep this one: it has the only copy",
         );
         return Ok(());
     }
