@@ -41,8 +41,16 @@ pub(super) fn describe(value: &str, path: Option<&str>, spelling: Option<&str>) 
         let scheme = if path == Some(value) { "" } else { FILE_SCHEME };
         let directory = directory.to_string_lossy();
         let directory = directory.trim_end_matches('/').replace(char::is_control, "?");
-        let destination = spelling.unwrap_or("the intended path");
-        let move_advice = format!("move that directory to {destination} before you correct the value");
+        let destination = spelling.map(|spelling| spelling.trim_start_matches(FILE_SCHEME));
+        let move_advice = match destination {
+            Some(destination) if directory_with_content(destination).is_some() => format!(
+                "{destination} is not empty either, and the two cannot be merged. Keep both, and name the one to use"
+            ),
+            _ => format!(
+                "move that directory to {} before you correct the value",
+                spelling.unwrap_or("the intended path")
+            ),
+        };
         let keep_advice = if path.is_some_and(|path| path.contains(char::is_control)) {
             // A control character cannot be copied from the message.
             String::new()

@@ -169,3 +169,20 @@ fn numbers_are_respelled_only_with_the_same_meaning() {
         assert_eq!(respell_number(name, value).as_deref(), spelling, "{name}={value}");
     }
 }
+
+#[test]
+fn a_directory_is_not_moved_onto_another_one_with_content() {
+    let [literal, intended] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [literal, intended] = [&literal, &intended].map(|dir| dir.path().to_str().unwrap());
+    let describe = |spelling: &str| advice::describe(literal, Some(literal), Some(spelling));
+    fs::write(format!("{literal}/format"), "").unwrap();
+    assert!(describe(intended).contains("move that directory"));
+    fs::write(format!("{intended}/format"), "").unwrap();
+    for spelling in [intended, format!("file://{intended}").as_str()] {
+        let message = describe(spelling);
+        assert!(
+            !message.contains("move that") && message.contains("Keep both"),
+            "{message}"
+        );
+    }
+}
