@@ -169,6 +169,19 @@ fn a_denied_user_is_locked_out_and_others_are_not() {
 }
 
 #[test]
+fn a_session_from_an_unverified_address_ends_with_the_setting_that_allowed_it() {
+    let sso = SsoServer::start_with(MockProvider::start(), "claim = 'email'\nvalue = 'ann@example.com'");
+    let userinfo = json!({"sub": "ann", "email": "ann@example.com"});
+    sso.provider.serve("/userinfo", userinfo.to_string());
+    assert_eq!(sso.try_login("ann").0, 403);
+    sso.add_provider_setting("assume_email_verified = true");
+    let cookie = sso.login("ann");
+    assert_eq!(sso.status(&cookie), 200);
+    sso.restore_users();
+    assert_eq!(sso.status(&cookie), 401);
+}
+
+#[test]
 fn sessions_not_before_survives_a_restart() {
     let mut sso = SsoServer::start();
     let cookie = sso.login("ann");

@@ -176,8 +176,7 @@ impl ProviderEntry {
             sign_out_url: self.sign_out_url.as_deref().map(parse_sign_out_url).transpose()?,
             load_balancer_arn: self.alb_arn.clone(),
             name_claim: self.name_claim.clone(),
-            // Entra ID and authenticating proxies omit `email_verified`, and released versions accept that.
-            rules: GrantRules::new(self.assume_email_verified.unwrap_or(true)),
+            rules: GrantRules::new(self.assume_email_verified.unwrap_or_default()),
             denied_users: self.denied_users(),
             registration: self.registration(public_url)?,
             device_login: self.device_login(audiences)?,

@@ -62,10 +62,16 @@ impl GrantRules {
     }
 
     pub(super) fn add(&mut self, claim: String, values: &[String], subgroups: bool, grant: PermissionGrant) {
-        let exact = |value: &String| (value.clone(), claim_hash(&format!("{} {claim}{value}", claim.len())));
+        // A session that was started with an unverified address must not match a rule that requires a verified one.
+        let key = if claim == "email" && !self.assume_email_verified {
+            format!("verified {claim}")
+        } else {
+            format!("{} {claim}", claim.len())
+        };
+        let exact = |value: &String| (value.clone(), claim_hash(&format!("{key}{value}")));
         let prefix = |value: &String| {
             let prefix = format!("{}/", value.trim_end_matches('/'));
-            let hash = claim_hash(&format!("prefix {} {claim}{prefix}", claim.len()));
+            let hash = claim_hash(&format!("prefix {key}{prefix}"));
             (prefix, hash)
         };
         self.rules.push(GrantRule {
@@ -138,7 +144,9 @@ impl GrantRules {
             match values.len() {
                 0 if claim == "email" && claims.is_email_unverified() => "email is not verified".to_owned(),
                 0 if claim == "email" && claims.string(claim).is_some() => {
-                    "email_verified is missing, and assume_email_verified is false".to_owned()
+                    "email_verified is missing: if users cannot choose their address at the provider, set \
+                     assume_email_verified = true"
+                        .to_owned()
                 }
                 0 => format!("{claim} is missing or empty"),
                 1..=MAX_QUOTED_VALUES => format!("{claim} has {}", listed.join(", ")),

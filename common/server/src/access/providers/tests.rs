@@ -398,14 +398,15 @@ async fn tokens_of_other_types_are_rejected() {
 
 #[tokio::test]
 async fn email_matches_in_any_case_but_only_if_it_is_verified() {
-    let strict = "assume_email_verified = false";
+    let lenient = "assume_email_verified = true";
     for (setting, mut claims, expected) in [
-        (strict, json!({"email_verified": true}), "in 1:0"),
-        (strict, json!({"email_verified": "true"}), "in 1:0"),
-        (strict, json!({"xms_edov": true}), "in 1:0"),
-        (strict, json!({}), "assume_email_verified is false"),
-        ("", json!({}), "in 1:0"),
-        ("", json!({"email_verified": false}), "email is not verified"),
+        ("", json!({"email_verified": true}), "in 1:0"),
+        ("", json!({"email_verified": "true"}), "in 1:0"),
+        ("", json!({"xms_edov": true}), "in 1:0"),
+        ("", json!({}), "set assume_email_verified = true"),
+        ("", json!({"email_verified": null}), "set assume_email_verified = true"),
+        (lenient, json!({}), "in 1:0"),
+        (lenient, json!({"email_verified": false}), "email is not verified"),
     ] {
         let file = provider(ISSUER, setting) + &grant("email", "Ann@example.com", "select", "1:0");
         let fixture = ProviderFixture::from_users_file(&file).unwrap();
