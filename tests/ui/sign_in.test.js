@@ -108,6 +108,6 @@ test('a session cannot be used from other origins', async () => {
     return response.status;
   };
   assert.equal(await statusWith({}), 200);
-  assert.equal(await statusWith({ 'sec-fetch-site': 'same-site' }), 401);
+  assert.equal(await statusWith({ 'sec-fetch-site': 'same-site' }), 403);
   assert.equal(await statusWith({ origin: 'http://127.0.0.1:1' }), 401);
 });

@@ -65,9 +65,6 @@ pub struct InsertConfig {
     pub guesses_sender_timeouts: bool,
 }
 
-/// Paths that browsers may send cross-origin requests to: OTLP (including exporters whose URL has no path) and Zipkin.
-const CORS_PATHS: &[&str] = &["/v1", "/insert", "/", "/api/v1/spans", "/api/v2/spans"];
-
 const DEFAULT_MAX_REQUEST_SIZE: ByteSize = ByteSize::mib(64);
 const DEFAULT_MAX_CONCURRENT: u32 = 64;
 /// Senders that do not retry lose their spans if a stall lasts longer.
@@ -124,7 +121,7 @@ impl InsertConfig {
 
     /// Returns the CORS policy for the receivers' paths.
     pub fn cors_policy(&self) -> CorsPolicy {
-        CorsPolicy::allow_senders(CORS_PATHS, &self.http_cors_origins)
+        CorsPolicy::allow_senders(&self.http_cors_origins)
     }
 
     /// Raises the connection limits to allow the largest and slowest insert requests. Data that clients have sent but

@@ -501,9 +501,9 @@ fn cors_preflight_requests_need_no_credentials() {
         if allowed.is_some() {
             assert_eq!((status, &headers_allowed), (200, &headers), "{path} {origin}");
         }
-        // The web page can read that credentials are required. Cross-origin admin requests are always forbidden.
+        // The web page can read that credentials are required. Other origins and admin requests are forbidden.
         let (status, origin_allowed, _) = send("POST", path, origin);
-        let expected_status = if path.starts_with("/internal") { 403 } else { 401 };
+        let expected_status = if allowed.is_some() { 401 } else { 403 };
         assert_eq!((status, origin_allowed), (expected_status, allowed), "{path} {origin}");
     }
 }

@@ -12,7 +12,7 @@ use crate::report::IngestReport;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::header::{ACCEPT_ENCODING, ALLOW, CONTENT_TYPE, HeaderMap, HeaderValue, ORIGIN};
+use axum::http::header::{ACCEPT_ENCODING, ALLOW, CONTENT_TYPE, HeaderMap, HeaderValue};
 use axum::http::{Method, Response, StatusCode, request};
 use axum::routing::any;
 use common_base::rpc_status::{BodyFormat, RequestRejection};
@@ -204,13 +204,7 @@ fn path_tenant_conflicts(path: &str, headers: &HeaderMap) -> bool {
 fn method_not_allowed(request: &Request, body_format: BodyFormat) -> Response<Body> {
     let method = request.method();
     let path = request.uri().path();
-    // This is a browser's CORS preflight request.
-    let hint = if *method == Method::OPTIONS && request.headers().contains_key(ORIGIN) {
-        ": to accept spans from a web page, add its origin to --http.corsOrigins"
-    } else {
-        ""
-    };
-    let message = format!("method {method} is not allowed for {path}{hint}");
+    let message = format!("method {method} is not allowed for {path}");
     let rejection = RequestRejection::new(StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented, message);
     let mut response = rejection.to_response(body_format);
     response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));

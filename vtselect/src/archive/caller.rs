@@ -1,12 +1,10 @@
 //! Access control for the archive. Its routes require only `select`, because reading and copying share their paths.
 
 use super::ArchiveApiError;
-use axum::body::Body;
-use axum::extract::Request;
 use axum::http::request::Parts;
-use axum::http::{Extensions, HeaderMap, StatusCode, Uri};
+use axum::http::{Extensions, HeaderMap, StatusCode};
 use common_model::ids::TenantId;
-use common_server::access::{Permission, Principal, cross_site_advice, is_cross_site};
+use common_server::access::{Permission, Principal};
 use common_server::audit::AuditContext;
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::{MemberSelection, tenant_from_headers};
@@ -18,47 +16,36 @@ pub(crate) struct ArchiveCaller {
     pub(super) audit: AuditContext,
     identity: QueryCaller,
     has_permission: bool,
-    is_cross_site: bool,
-    cross_site_advice: &'static str,
 }
 
 impl ArchiveCaller {
     pub(crate) fn from_parts(parts: &Parts) -> Result<Self, ArchiveApiError> {
-        Self::new(parts.uri.clone(), &parts.headers, &parts.extensions)
+        Self::new(&parts.headers, &parts.extensions)
     }
 
     pub(crate) fn from_grpc<T>(request: &tonic::Request<T>) -> Result<Self, ArchiveApiError> {
-        Self::new(Uri::default(), request.metadata().as_ref(), request.extensions())
+        Self::new(request.metadata().as_ref(), request.extensions())
     }
 
-    fn new(uri: Uri, headers: &HeaderMap, extensions: &Extensions) -> Result<Self, ArchiveApiError> {
+    fn new(headers: &HeaderMap, extensions: &Extensions) -> Result<Self, ArchiveApiError> {
         let tenant = tenant_from_headers(headers).map_err(|error| ArchiveApiError::bad_request(error.to_string()))?;
-        let mut request = Request::new(Body::empty());
-        *request.uri_mut() = uri;
-        *request.headers_mut() = headers.clone();
         let principal = extensions.get::<Principal>();
         Ok(Self {
             tenant,
             audit: AuditContext::from_extensions(extensions),
             identity: QueryCaller::from_extensions(extensions),
             has_permission: principal.is_none_or(|user| user.has_permission_in(Permission::Archive, tenant)),
-            is_cross_site: is_cross_site(&request),
-            cross_site_advice: cross_site_advice(&request),
         })
     }
 
     pub(super) fn authorize_copy(&self) -> Result<(), ArchiveApiError> {
-        let (label, reason) = if self.is_cross_site {
-            ("cross-site", "cross-site requests cannot archive traces")
-        } else if !self.has_permission {
-            ("forbidden", "the user has no permission to archive in this tenant")
-        } else {
+        if self.has_permission {
             return Ok(());
-        };
-        metrics::counter!("vt_requests_refused_total", "reason" => label).increment(1);
+        }
+        let reason = "the user has no permission to archive in this tenant";
+        metrics::counter!("vt_requests_refused_total", "reason" => "forbidden").increment(1);
         self.audit.record_rejection(reason);
-        let message = format!("{reason}{}", self.cross_site_advice);
-        Err(ArchiveApiError::new(StatusCode::FORBIDDEN, message))
+        Err(ArchiveApiError::new(StatusCode::FORBIDDEN, reason.to_owned()))
     }
 
     /// Returns a request for this deployment, whose results are neither partial nor truncated.

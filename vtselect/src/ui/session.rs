@@ -11,9 +11,7 @@ use axum::http::header::{
 };
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{AppendHeaders, Html, IntoResponse, Response};
-use common_server::access::{
-    LoginError, LoginRedirect, ProviderError, account_prompt_cookie, cross_site_advice, is_cross_site,
-};
+use common_server::access::{LoginError, LoginRedirect, ProviderError, account_prompt_cookie};
 use common_server::audit::AuditContext;
 use common_server::http::PeerAddr;
 use serde::Serialize;
@@ -47,7 +45,6 @@ pub(super) async fn login(
     audit: AuditContext,
     request: Request,
 ) -> Result<Response, UiApiError> {
-    reject_cross_site(&request)?;
     let tls = is_tls(request.headers());
     let peer = PeerAddr::from_extensions(request.extensions());
     let form = to_bytes(request.into_body(), MAX_FORM_BYTES).await;
@@ -155,10 +152,8 @@ fn same_site_retry_page() -> Response {
 pub(super) async fn logout(
     State(api): UiApiState,
     audit: AuditContext,
-    request: Request,
+    headers: HeaderMap,
 ) -> Result<Response, UiApiError> {
-    reject_cross_site(&request)?;
-    let headers = request.into_parts().0.headers;
     let outcome = api
         .process
         .access
@@ -223,19 +218,6 @@ fn login_error_page(error: &ProviderError, audit: &AuditContext, root: &str) -> 
 fn with_cookies(cookies: Vec<String>, response: impl IntoResponse) -> Response {
     let cookies = AppendHeaders(cookies.into_iter().map(|cookie| (SET_COOKIE, cookie)));
     (cookies, [(CACHE_CONTROL, "no-store")], response).into_response()
-}
-
-/// Rejects cross-site requests. Otherwise another site could silently log users in as someone else, or guess passwords.
-fn reject_cross_site(request: &Request) -> Result<(), UiApiError> {
-    if is_cross_site(request) {
-        let advice = cross_site_advice(request);
-        Err(UiApiError::new(
-            StatusCode::FORBIDDEN,
-            format!("cross-site sign-in and sign-out requests are not allowed{advice}"),
-        ))
-    } else {
-        Ok(())
-    }
 }
 
 /// True if the browser uses TLS, either to this process or to a proxy in front of it. Browsers send the page's origin

@@ -30,7 +30,7 @@ pub struct AccessConfig {
     pub admin_token_optional: bool,
     /// Host names that browsers use to reach this server without TLS and without a proxy, such as traces.example.com or
     /// *.example.com. IP addresses, names without a dot, and names in this host's own domain need not be listed.
-    /// Without --auth.config, browser requests for other names are rejected to prevent DNS rebinding
+    /// Browser requests for other names are rejected to prevent DNS rebinding, unless they need credentials
     #[arg(long = "http.hostNames", value_delimiter = ',', value_name = "NAMES")]
     pub http_host_names: Vec<HostName>,
 }

@@ -2,7 +2,8 @@
 
 use super::challenge;
 use super::challenge::CUSTOM_LOGIN_HEADER;
-use super::cross_site::{cross_site_advice, is_cross_site};
+use super::cross_site::{self, is_cross_site};
+use super::hosts::AllowedHosts;
 use super::permissions::{AccessRequirement, Permission, RoutePermissions};
 use super::providers::{GROUPS_TRUNCATED_MESSAGE, ProviderError, TokenRoute};
 use super::rejection::AuthRejection;
@@ -30,6 +31,8 @@ pub struct AuthGate {
     users: Option<HotReloaded<UserRegistry>>,
     /// `None` if tenants have only numeric ids.
     tenants: Option<HotReloaded<TenantRegistry>>,
+    /// The host names that browsers may use, if they are restricted.
+    allowed_hosts: Option<Arc<AllowedHosts>>,
 }
 
 /// The tenants and the user of an admitted request.
@@ -49,7 +52,18 @@ impl AuthGate {
             permissions,
             users,
             tenants,
+            allowed_hosts: None,
         }
+    }
+
+    /// Rejects browsers that use a host name outside `allowed_hosts`, if given.
+    pub fn with_allowed_hosts(self, allowed_hosts: Option<Arc<AllowedHosts>>) -> Self {
+        Self { allowed_hosts, ..self }
+    }
+
+    /// Returns the access that the paths of the listener require.
+    pub(crate) fn permissions(&self) -> &RoutePermissions {
+        &self.permissions
     }
 
     /// Authenticates and authorizes `request`, and records its user and tenant in it. `peer` is the remote address of
@@ -62,9 +76,13 @@ impl AuthGate {
         // Browsers attach cookies to every same-site request, even if a page of a different origin triggers it.
         let session = sessions::parse_cookie(request.headers()).filter(|_| !is_cross_site(request));
         let audit = AuditContext::from_extensions(request.extensions());
-        let admitted = self
-            .decide(requirement, request.uri(), request.headers(), session, peer, &audit)
-            .await;
+        let admitted = match self.check_browser(requirement, request, &audit) {
+            Ok(()) => {
+                self.decide(requirement, request.uri(), request.headers(), session, peer, &audit)
+                    .await
+            }
+            Err(rejection) => Err(rejection),
+        };
         match admitted {
             Ok(AdmittedRequest { scope, user }) => {
                 if let Some(first) = scope.tenants.first() {
@@ -84,11 +102,13 @@ impl AuthGate {
                 if let AuthRejection::Unauthenticated(message) = &mut refusal
                     && sessions::parse_cookie(request.headers()).is_some()
                 {
-                    message.push_str(cross_site_advice(request));
+                    message.push_str(cross_site::advice(request));
                 }
                 let reason = match &refusal {
                     AuthRejection::Unauthenticated(_) => "unauthenticated",
                     AuthRejection::Forbidden(..) => "forbidden",
+                    AuthRejection::CrossSite(_) => "cross-site",
+                    AuthRejection::UnknownHost(_) => "unknown host",
                     AuthRejection::Invalid(_) => "bad tenant",
                     AuthRejection::Busy(_) => "busy",
                     AuthRejection::MissingAdminToken(_) => "no operator",
@@ -104,6 +124,28 @@ impl AuthGate {
                 }
                 Err(Box::new(response))
             }
+        }
+    }
+
+    /// Rejects a request that a page on another site may have made a browser send.
+    fn check_browser(
+        &self,
+        requirement: AccessRequirement,
+        request: &Request,
+        audit: &AuditContext,
+    ) -> Result<(), AuthRejection> {
+        cross_site::check(requirement, request)
+            .inspect_err(|_| audit.record_rejection("cross-site request from a browser"))?;
+        // A page under a foreign name has no credentials. So users can sign in and work under any name.
+        let is_for_users = self
+            .users
+            .as_ref()
+            .is_some_and(|users| requirement == AccessRequirement::Public || !is_public(requirement, &users.load()));
+        match &self.allowed_hosts {
+            Some(hosts) if !is_for_users => hosts.check(requirement, request).inspect_err(|_| {
+                audit.record_rejection("browser request for a host name that is not in --http.hostNames");
+            }),
+            _ => Ok(()),
         }
     }
 

@@ -1,14 +1,15 @@
-//! DNS rebinding protection for servers without authentication. A web page can make its own host name resolve to this
-//! server. The browser then treats both as one site and lets the page read the responses. Only the `Host` header
-//! reveals the attack.
+//! DNS rebinding protection for requests that need no credentials. A web page can make its own host name resolve to
+//! this server. The browser then treats both as one site and lets the page read the responses. Only the `Host`
+//! header reveals the attack.
 //!
 //! Clients other than browsers are not checked, because their user chooses the address. Neither are requests that
 //! arrive over TLS or through a proxy, which forwards only the names that it knows.
 
-use super::permissions::{AccessRequirement, Permission, RoutePermissions};
+use super::cross_site::AllowedOrigin;
+use super::permissions::{AccessRequirement, Permission};
+use super::rejection::AuthRejection;
 use axum::extract::Request;
-use axum::http::StatusCode;
-use axum::http::header::{ACCEPT_LANGUAGE, CONNECTION, HOST, HeaderMap};
+use axum::http::header::{ACCEPT_LANGUAGE, CONNECTION, HOST, HeaderMap, ORIGIN};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -97,30 +98,28 @@ impl AllowedHosts {
     }
 
     /// Rejects a browser request for a host name that anyone could control.
-    ///
-    /// # Errors
-    /// Returns the response for a rejected request.
-    pub fn check(&self, permissions: &RoutePermissions, request: &Request) -> Result<(), (StatusCode, String)> {
+    pub(super) fn check(&self, requirement: AccessRequirement, request: &Request) -> Result<(), AuthRejection> {
         let headers = request.headers();
-        let host = headers
-            .get(HOST)
-            .and_then(|host| host.to_str().ok())
-            .unwrap_or_default();
-        let name = parse_host_header(host);
-        if !exposes_data(permissions.for_path(request.uri().path())) || !is_browser(headers) || self.is_allowed(&name) {
+        // A page always posts with its origin. The HTTP client of iOS apps does not, but otherwise looks like a browser.
+        let is_allowed_sender = requirement == AccessRequirement::Permission(Permission::Insert)
+            && (!headers.contains_key(ORIGIN) || request.extensions().get::<AllowedOrigin>().is_some());
+        if is_allowed_sender || !is_browser(headers) {
             return Ok(());
         }
-        metrics::counter!("vt_requests_refused_total", "reason" => "unknown host").increment(1);
+        let host = headers.get(HOST).and_then(|host| host.to_str().ok());
+        let name = parse_host_header(host.unwrap_or_default());
+        if self.is_allowed(&name) {
+            return Ok(());
+        }
         tracing::warn!(
             host,
             "rejected a browser request for an unknown host name; see --http.hostNames"
         );
-        let text = format!(
+        Err(AuthRejection::UnknownHost(format!(
             "This server does not know the host name {name:?}, so the request may come from another site (DNS \
              rebinding). If the name is correct, start the server with --http.hostNames={name}, or open it by its IP \
-             address.\n"
-        );
-        Err((StatusCode::MISDIRECTED_REQUEST, text))
+             address."
+        )))
     }
 
     fn is_allowed(&self, name: &str) -> bool {
@@ -150,28 +149,6 @@ fn parse_host_header(host: &str) -> String {
     name.trim_end_matches('.').to_ascii_lowercase()
 }
 
-fn exposes_data(requirement: AccessRequirement) -> bool {
-    match requirement {
-        AccessRequirement::Permission(
-            Permission::Select
-            | Permission::Metrics
-            | Permission::Admin
-            | Permission::TenantAdmin
-            | Permission::Erase
-            | Permission::Federate
-            | Permission::Archive,
-        )
-        | AccessRequirement::MultiTenantSelect
-        | AccessRequirement::TenantListing
-        | AccessRequirement::Maintenance
-        | AccessRequirement::AdminBroadcast => true,
-        AccessRequirement::Permission(Permission::Insert)
-        | AccessRequirement::Health
-        | AccessRequirement::Public
-        | AccessRequirement::InternalRpc => false,
-    }
-}
-
 /// True if the peer is a browser that connects directly and without TLS. Browsers always send `Accept-Language` and
 /// `Connection: keep-alive`, and scripts cannot remove either. Proxies set their own `Connection` header, if any. Over
 /// a secure connection, the browser has already verified the name, and sends `Sec-Fetch-*` headers, which scripts
@@ -195,16 +172,16 @@ mod tests {
         let configured = ["traces.example.com", "*.ops.example.com"].map(|name| name.parse().unwrap());
         let hosts = "127.0.0.1 localhost\n10.0.0.7\tbox.example.net box # other.example.net\n";
         let resolv_conf = "nameserver 10.0.0.1\nsearch corp.example.org com\n";
-        let permissions = RoutePermissions::new(&[
-            ("/select", AccessRequirement::Permission(Permission::Select)),
-            ("/v1", AccessRequirement::Permission(Permission::Insert)),
-        ]);
+        let requirement = match path {
+            "/v1/traces" => AccessRequirement::Permission(Permission::Insert),
+            _ => AccessRequirement::MultiTenantSelect,
+        };
         let request = headers.iter().fold(Request::builder(), |request, (name, value)| {
             request.header(*name, *value)
         });
         let request = request.uri(path).header("host", host).body(Body::empty()).unwrap();
         AllowedHosts::parse(&configured, hosts, resolv_conf)
-            .check(&permissions, &request)
+            .check(requirement, &request)
             .is_ok()
     }
 
@@ -235,7 +212,9 @@ mod tests {
             "evil.com",
         ] {
             assert!(!is_accepted(host, "/select/x", &BROWSER), "{host}");
-            assert!(!is_accepted(host, "/flags", &BROWSER), "{host}");
+            let origin = format!("http://{host}");
+            let from_page = [BROWSER[0], BROWSER[1], ("origin", &origin)];
+            assert!(!is_accepted(host, "/v1/traces", &from_page), "{host}");
             assert!(is_accepted(host, "/v1/traces", &BROWSER), "{host}");
         }
     }

@@ -35,8 +35,7 @@ pub use admin_token::{
 };
 pub use cluster_secrets::ClusterSecrets;
 pub use config::{AccessConfig, AccessControl, AccessError};
-pub(crate) use cross_site::reject_cross_site;
-pub use cross_site::{cross_site_advice, is_cross_site};
+pub(crate) use cross_site::AllowedOrigin;
 pub use file_error::UsersFileError;
 pub use gate::AuthGate;
 pub use hosts::{AllowedHosts, HostName, HostNameError};

@@ -62,7 +62,7 @@ pub enum AccessRequirement {
 
 impl AccessRequirement {
     /// True if the route is meant for operators.
-    pub(super) fn is_admin_route(self) -> bool {
+    fn is_admin_route(self) -> bool {
         matches!(
             self,
             Self::Permission(Permission::Admin | Permission::TenantAdmin | Permission::Erase)

@@ -15,6 +15,10 @@ pub(super) enum AuthRejection {
     /// An admin request without the admin token. Holds the path of the token file.
     MissingAdminToken(String),
     Forbidden(String, Option<ErrorCode>),
+    /// A browser sent the request for a page on another site.
+    CrossSite(String),
+    /// A browser used a host name that anyone could control.
+    UnknownHost(String),
     Invalid(String),
     /// The client may retry.
     Busy(String),
@@ -34,7 +38,10 @@ impl AuthRejection {
                 Code::Unauthenticated,
                 missing_admin_token_message(file),
             ),
-            Self::Forbidden(text, _) => (StatusCode::FORBIDDEN, Code::PermissionDenied, text.clone()),
+            Self::Forbidden(text, _) | Self::CrossSite(text) => {
+                (StatusCode::FORBIDDEN, Code::PermissionDenied, text.clone())
+            }
+            Self::UnknownHost(text) => (StatusCode::MISDIRECTED_REQUEST, Code::PermissionDenied, text.clone()),
             Self::Invalid(text) => (StatusCode::BAD_REQUEST, Code::InvalidArgument, text.clone()),
             Self::Busy(text) => (StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable, text.clone()),
         };

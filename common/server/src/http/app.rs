@@ -6,8 +6,8 @@ use super::known_apis::RequestSummary;
 use super::path::{NormalizedUri, OriginalRequestUri, PathPrefix, redirect_into_directory};
 use super::path_hints::{PathHints, PathMatch};
 use super::rejections::{RejectedRequestLog, count_rejection, register_lost_request_counters};
-use crate::access::{AllowedHosts, AuthGate, RoutePermissions, reject_cross_site};
-use crate::audit::{AuditContext, AuditLog};
+use crate::access::{AllowedOrigin, AuthGate};
+use crate::audit::AuditLog;
 use axum::Router;
 use axum::extract::Request;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
@@ -28,10 +28,6 @@ pub struct HttpApp {
     prefix: Arc<PathPrefix>,
     gate: Option<Arc<AuthGate>>,
     audit: Option<AuditLog>,
-    /// If set, cross-site requests to admin routes are rejected.
-    permissions: Option<Arc<RoutePermissions>>,
-    /// The host names that browsers may use, if they are restricted.
-    allowed_hosts: Option<Arc<AllowedHosts>>,
     cors: Arc<CorsPolicy>,
     rejection_log: Arc<RejectedRequestLog>,
     hints: PathHints,
@@ -53,8 +49,6 @@ impl HttpApp {
             prefix: Arc::new(prefix),
             gate: None,
             audit: None,
-            permissions: None,
-            allowed_hosts: None,
             cors: Arc::default(),
             rejection_log: Arc::default(),
             home: None,
@@ -70,8 +64,6 @@ impl HttpApp {
             prefix: Arc::default(),
             gate: None,
             audit: None,
-            permissions: None,
-            allowed_hosts: None,
             cors: Arc::default(),
             rejection_log: Arc::default(),
             home: None,
@@ -100,19 +92,6 @@ impl HttpApp {
     /// Reports requests to `audit`, if given.
     pub fn with_audit_log(self, audit: Option<AuditLog>) -> Self {
         Self { audit, ..self }
-    }
-
-    /// Rejects cross-site requests that would change something on the paths that `permissions` marks as admin routes.
-    pub fn with_csrf_protection(self, permissions: RoutePermissions) -> Self {
-        Self {
-            permissions: Some(Arc::new(permissions)),
-            ..self
-        }
-    }
-
-    /// Serves no data to browsers that use a host name outside `allowed_hosts`, if given.
-    pub fn with_allowed_hosts(self, allowed_hosts: Option<Arc<AllowedHosts>>) -> Self {
-        Self { allowed_hosts, ..self }
     }
 
     /// Allows the cross-origin requests that `cors` permits.
@@ -145,11 +124,16 @@ impl HttpApp {
             return Ok(redirect_into_directory(&request, home));
         }
         let cors = self.cors.clone();
-        match cors.for_path(request.uri().path()) {
+        let path = request.uri().path();
+        let requirement = self.gate.as_ref().map(|gate| gate.permissions().for_path(path));
+        match cors.for_route(path, requirement) {
             None => self.handle_audited(request).await,
             Some(rules) => {
+                if rules.allows_origin(request.headers()) {
+                    request.extensions_mut().insert(AllowedOrigin);
+                }
                 let inner = service_fn(|request| self.clone().handle_audited(request));
-                rules.layer(inner).oneshot(request).await
+                rules.layer.layer(inner).oneshot(request).await
             }
         }
     }
@@ -170,20 +154,6 @@ impl HttpApp {
 
     /// Routes the request if it passes access control. `peer` is the remote address of the connection.
     async fn authorize_and_route(mut self, mut request: Request, peer: Option<IpAddr>) -> Result<Response, Infallible> {
-        if let Some(permissions) = &self.permissions
-            && let Err(rejection) = reject_cross_site(permissions, &request)
-        {
-            AuditContext::from_extensions(request.extensions())
-                .record_rejection("cross-site admin request from a browser");
-            return Ok(rejection.into_response());
-        }
-        if let (Some(permissions), Some(allowed_hosts)) = (&self.permissions, &self.allowed_hosts)
-            && let Err(rejection) = allowed_hosts.check(permissions, &request)
-        {
-            AuditContext::from_extensions(request.extensions())
-                .record_rejection("browser request for a host name that is not in --http.hostNames");
-            return Ok(rejection.into_response());
-        }
         let summary = RequestSummary::new(&request);
         if let Some(gate) = &self.gate
             && let Err(rejection) = Box::pin(gate.admit(&mut request, peer)).await
@@ -208,8 +178,9 @@ impl HttpApp {
             (None, _) => return response,
         };
         let permissions = self
-            .permissions
+            .gate
             .as_deref()
+            .map(AuthGate::permissions)
             .filter(|_| rejected_by == RejectedBy::AccessControl);
         let is_unlisted = permissions.is_some_and(|permissions| permissions.longest_match(request.path()).is_none());
         let path = match rejected_by {

@@ -2,14 +2,35 @@
 //! browser. Browsers send preflight requests without credentials, so this layer runs before the auth middleware, and
 //! also adds its headers to rejections.
 
-use axum::http::{HeaderValue, Method};
+use crate::access::{AccessRequirement, Permission};
+use axum::http::header::ORIGIN;
+use axum::http::{HeaderMap, HeaderValue, Method};
 use std::fmt;
 use std::str::FromStr;
 use tower_http::cors::{AllowHeaders, AllowOrigin, Any, CorsLayer};
 
-/// CORS rules by path prefix. Unlisted paths allow no cross-origin requests.
+/// The CORS rules of a process. Routes without rules allow no cross-origin requests.
 #[derive(Clone, Default)]
-pub struct CorsPolicy(Vec<(&'static str, CorsLayer)>);
+pub struct CorsPolicy {
+    /// For all routes that receive spans.
+    senders: Option<CorsRules>,
+    /// By path prefix.
+    readers: Vec<(&'static str, CorsRules)>,
+}
+
+#[derive(Clone)]
+pub(super) struct CorsRules {
+    origins: Vec<OriginPattern>,
+    pub(super) layer: CorsLayer,
+}
+
+impl CorsRules {
+    /// True if the request comes from a page that these rules allow.
+    pub(super) fn allows_origin(&self, headers: &HeaderMap) -> bool {
+        let origin = headers.get(ORIGIN);
+        origin.is_some_and(|origin| self.origins.iter().any(|pattern| pattern.matches(origin)))
+    }
+}
 
 /// A pattern for origins: `https://shop.example`, `https://*.shop.example` where the asterisk matches anything, or `*`
 /// for all.
@@ -66,7 +87,7 @@ impl CorsPolicy {
     /// Allows pages from any origin to query these paths. They must supply their own credentials: the browser's stored
     /// credentials are not allowed, because any page could then read as that user.
     pub fn allow_any_reader(paths: &[&'static str]) -> Self {
-        Self::for_readers(paths, Any.into())
+        Self::for_readers(paths, &[OriginPattern("*".to_owned())], Any.into())
     }
 
     /// Like `allow_any_reader`, but only for pages from these origins.
@@ -74,47 +95,60 @@ impl CorsPolicy {
         if origins.is_empty() {
             Self::default()
         } else {
-            Self::for_readers(paths, allow_origins(origins))
+            Self::for_readers(paths, origins, allow_origins(origins))
         }
     }
 
-    fn for_readers(paths: &[&'static str], origins: AllowOrigin) -> Self {
-        let rules = CorsLayer::new()
-            .allow_origin(origins)
+    fn for_readers(paths: &[&'static str], origins: &[OriginPattern], allow_origin: AllowOrigin) -> Self {
+        let layer = CorsLayer::new()
+            .allow_origin(allow_origin)
             .allow_methods([Method::GET, Method::POST])
             // Not `*`, which does not cover `authorization`.
             .allow_headers(AllowHeaders::mirror_request())
             .expose_headers(Any);
-        Self(paths.iter().map(|path| (*path, rules.clone())).collect())
+        let origins = origins.to_vec();
+        let rules = CorsRules { origins, layer };
+        Self {
+            senders: None,
+            readers: paths.iter().map(|path| (*path, rules.clone())).collect(),
+        }
     }
 
-    /// Allows pages from these origins to post to these paths, including the browser's stored credentials. Some
-    /// browsers attach those to everything that a page sends while it is closing.
-    pub fn allow_senders(paths: &[&'static str], origins: &[OriginPattern]) -> Self {
+    /// Allows pages from these origins to send spans, including the browser's stored credentials. Some browsers attach
+    /// those to everything that a page sends while it is closing.
+    pub fn allow_senders(origins: &[OriginPattern]) -> Self {
         if origins.is_empty() {
             return Self::default();
         }
-        let rules = CorsLayer::new()
+        let layer = CorsLayer::new()
             .allow_origin(allow_origins(origins))
             .allow_methods([Method::POST])
             .allow_headers(AllowHeaders::mirror_request())
             .allow_credentials(true);
-        Self(paths.iter().map(|path| (*path, rules.clone())).collect())
+        let origins = origins.to_vec();
+        Self {
+            senders: Some(CorsRules { origins, layer }),
+            readers: Vec::new(),
+        }
     }
 
     /// Adds the rules of `others`.
     pub fn and(mut self, others: Self) -> Self {
-        self.0.extend(others.0);
+        self.senders = self.senders.or(others.senders);
+        self.readers.extend(others.readers);
         self
     }
 
-    /// Returns the rules for a path.
-    pub(super) fn for_path(&self, path: &str) -> Option<&CorsLayer> {
+    /// Returns the rules for a path, which requires `requirement` if the listener has access control.
+    pub(super) fn for_route(&self, path: &str, requirement: Option<AccessRequirement>) -> Option<&CorsRules> {
+        if requirement == Some(AccessRequirement::Permission(Permission::Insert)) {
+            return self.senders.as_ref();
+        }
         let is_below = |prefix: &str| match path.strip_prefix(prefix) {
             Some(rest) => rest.is_empty() || rest.starts_with('/'),
             None => false,
         };
-        let entry = self.0.iter().find(|(entry, _)| is_below(entry));
+        let entry = self.readers.iter().find(|(entry, _)| is_below(entry));
         entry.map(|(_, rules)| rules)
     }
 }

@@ -203,15 +203,12 @@ impl ServerProcess {
         let routes = if has_users {
             routes
         } else {
-            guard_admin_requests(routes, permissions.clone(), self.admin_guard.clone())
+            guard_admin_requests(routes, permissions, self.admin_guard.clone())
         };
-        // The host check is unnecessary with users, whose credentials a page on another site cannot present, and with
-        // TLS, where browsers verify the name.
-        let allowed_hosts = (!has_users && !is_tls).then(|| self.allowed_hosts.clone());
+        // With TLS, browsers verify the host name.
+        let allowed_hosts = (!is_tls).then(|| self.allowed_hosts.clone());
         HttpApp::new(routes, prefix)
-            .with_csrf_protection(permissions)
-            .with_allowed_hosts(allowed_hosts)
-            .with_auth(gate)
+            .with_auth(gate.with_allowed_hosts(allowed_hosts))
             .with_audit_log(self.audit.clone())
             .with_cors(self.cors.clone())
     }
