@@ -30,7 +30,7 @@ use vtstorage::admin::{
     track_disk_readiness,
 };
 use vtstorage::backups::{BackupService, ConfiguredBackups, hide_restored_erasures};
-use vtstorage::lifecycle::{ConfiguredBucket, LifecycleServices, LocalMetadataStore};
+use vtstorage::lifecycle::{ConfiguredBucket, LifecycleServices, LocalMetadataStore, StoredRevocations};
 use vtstorage::snapshots::{RestoreMode, SnapshotManager, snapshot_router};
 use vtstorage_disk::error::StorageError;
 use vtstorage_engine::store::{Engine, StorageConfig};
@@ -102,6 +102,10 @@ async fn run(
     }
     let addr = frontend.http.as_ref().and_then(|listener| listener.local_addr().ok());
     let metadata = LocalMetadataStore::new(engine.clone());
+    frontend
+        .service
+        .access()
+        .share_revocations(Arc::new(StoredRevocations(metadata.clone())));
     let settings = SettingsApi::new(engine.clone(), metadata.clone(), addr);
     let snapshots = Arc::new(SnapshotManager::new(path, engine.clone(), None));
     let backups = BackupService::new(backups, path, engine.clone(), metadata.clone(), snapshots.clone())

@@ -94,6 +94,7 @@ pub use state::rejection::{
 };
 pub use state::remote_write_lease::RemoteWriteLease;
 pub use state::retention_rules::{RetentionRule, RetentionRules, RuleTenants};
+pub use state::revocations::{SessionGroupId, SessionRevocation, SessionRevocations};
 pub use state::settings::{ClusterSettings, ExplicitFlags, ResolvedFlags, SettledFlagValues};
 pub use state::slowness::{MemberSlowness, NodeOperation, SLOW_REPORT_INTERVAL, SlownessChange, WriteBypass};
 pub use state::split_brain::SplitBrainBranch;

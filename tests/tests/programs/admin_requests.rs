@@ -69,6 +69,7 @@ const OPEN_NODE_RPCS: &[&str] = &[
     "Storage/ReportSlow",
     "Storage/Mark",
     "Storage/TakeDuty",
+    "Storage/RevokeSessions",
     "Storage/Exchange",
     "Storage/Query",
     "Storage/Kept",

@@ -164,6 +164,16 @@ pub(super) async fn logout(
         audit.set_user_id(outcome.subject.as_deref());
         audit.record_logout();
     }
+    if let Some(error) = outcome.store_error {
+        let message = format!(
+            "this browser is signed out, but other nodes accept a copy of its cookie until the metadata store can \
+             record that: {error}"
+        );
+        return Ok(with_cookies(
+            outcome.cookies,
+            UiApiError::new(StatusCode::SERVICE_UNAVAILABLE, message),
+        ));
+    }
     Ok(match outcome.provider_logout_url {
         Some(next) => with_cookies(outcome.cookies, json(&serde_json::json!({ "next": next }))?),
         None => with_cookies(outcome.cookies, StatusCode::NO_CONTENT),

@@ -31,6 +31,7 @@ pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> 
         | ClusterCommand::ReportReclaimed { .. }
         // A select node sends these through any storage node.
         | ClusterCommand::AcquireRemoteWriteLease(_)
+        | ClusterCommand::RevokeSessions(_)
         | ClusterCommand::Erase(_)
         | ClusterCommand::Downsampling(_)
         // A node reports what it has written to object storage.

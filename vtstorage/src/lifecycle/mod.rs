@@ -10,6 +10,7 @@
 //! | `standalone_import` | Imports the state of a standalone store into its cluster |
 //! | `closing_gate`, `epochs` | When partitions may become read-only, and when writes to them have ended |
 //! | `restore_hold` | Pauses deletions by the settings of a backup until an operator decides |
+//! | `revocations` | Ended browser sessions |
 //! | `trash_period` | How long deletions can be undone |
 //! | `state_cache` | Caches values that are derived from the metadata |
 
@@ -19,6 +20,7 @@ mod epochs;
 mod erasure;
 mod metadata_store;
 mod restore_hold;
+mod revocations;
 mod rollups;
 mod services;
 mod standalone_import;
@@ -33,6 +35,7 @@ pub use erasure::{ErasureArchive, ErasureService};
 pub(crate) use metadata_store::RaftMetadataStore;
 pub use metadata_store::{LocalMetadataStore, MetadataError, MetadataStore, ReplicaHealth};
 pub(crate) use restore_hold::restore_hold_warnings;
+pub use revocations::StoredRevocations;
 pub use services::LifecycleServices;
 pub(crate) use tenants::{ClusterSpanTotals, TenantPolicyService, TenantsApiDoc, quota_warnings};
 pub use tiering::{ConfiguredBucket, TieringConfig, TieringService};

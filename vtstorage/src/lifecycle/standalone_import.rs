@@ -44,6 +44,7 @@ impl StandaloneImportJob {
         let tenants_result = self.import_tenants(local, state).await;
         self.import_losses(local, state).await?;
         self.import_backup_owner(local, state).await?;
+        self.import_revoked_sessions(local, state).await?;
         // Downsampling precedes tiering, because a cold variant without its record would be dropped. Erasures come
         // last, because they would count as done without the cold partitions.
         self.import_downsampling(local, state).await?;
@@ -91,6 +92,19 @@ impl StandaloneImportJob {
         let change = BackupOwnerChange::Inherit(owner);
         self.metadata.commit(ClusterCommand::BackupOwner(change)).await?;
         let remove = |local: &mut ClusterState| local.backup_owner = BackupOwner::default();
+        Ok(self.engine.edit_standalone_state(remove).await?)
+    }
+
+    /// With a `session_key`, the store's cookies are valid in the cluster too.
+    async fn import_revoked_sessions(&self, local: &ClusterState, state: &ClusterState) -> Result<(), MetadataError> {
+        if local.revoked_sessions.is_empty() || state.level < FeatureLevel::ACCESS {
+            return Ok(());
+        }
+        let revocations = local.revoked_sessions.as_ref().clone();
+        self.metadata
+            .commit(ClusterCommand::RevokeSessions(revocations))
+            .await?;
+        let remove = |local: &mut ClusterState| local.revoked_sessions = Arc::default();
         Ok(self.engine.edit_standalone_state(remove).await?)
     }
 

@@ -12,12 +12,13 @@ use crate::lifecycle::{EpochTracker, EpochWriteGuard, ErasureService, LifecycleS
 use crate::server::StorageServiceHost;
 use crate::transfer::{ClientWriteCounter, PeerLookup, ReplicaGcProgress, serve_pull};
 use common_cluster::{
-    ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice, MemberState, NodeId,
-    NodeOperation, NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItemStream,
-    RemoteWriteLease, ReplicaWrite, SpanPullRequest, StorageNode, StoreStats,
+    ClusterCommand, ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice,
+    MemberState, NodeId, NodeOperation, NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode,
+    PullItemStream, RemoteWriteLease, ReplicaWrite, SessionRevocations, SpanPullRequest, StorageNode, StoreStats,
 };
 use common_macros::boxed_async;
 use common_model::ids::TenantId;
+use common_model::time::UnixNanos;
 use common_plan::contract::{QueryContext, QueryError, WriteError};
 use common_plan::wire::WireSchema;
 use common_server::rpc::{NodeHandshake, PROTOCOL_VERSION};
@@ -36,6 +37,8 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Writes wait for a slow node again once it is this far behind, because it must catch up quickly if another replica
 /// fails.
 const MAX_BYPASS_BACKLOG_BYTES: u64 = 128 << 20;
+/// A revocation that is further ahead of this node's clock is rejected, because it would also end all new sessions.
+const MAX_REVOCATION_LEAD_SECS: u64 = 600;
 /// Maximum time that a query waits for a read lease. Clients consider a node down if it is silent for a second.
 const LEASE_WAIT_TIMEOUT: Duration = Duration::from_millis(700);
 /// Maximum time that the target of a transfer waits for in-flight writes on this node to finish.
@@ -330,6 +333,19 @@ impl StorageNode for LocalNode {
 
     async fn acquire_remote_write_lease(&self, lease: RemoteWriteLease) -> Result<RemoteWriteLease, WriteError> {
         self.cluster.acquire_remote_write_lease(lease).await
+    }
+
+    async fn revoke_sessions(&self, revocations: SessionRevocations) -> Result<(), WriteError> {
+        let latest = Duration::from_nanos(UnixNanos::now().0).as_secs() + MAX_REVOCATION_LEAD_SECS;
+        if revocations.0.iter().any(|revocation| revocation.started_until > latest) {
+            return Err(WriteError::Invalid(
+                "a session ends in the future: check the clocks of the nodes".to_owned(),
+            ));
+        }
+        let proposed = self.cluster.propose(ClusterCommand::RevokeSessions(revocations)).await;
+        proposed
+            .map(drop)
+            .map_err(|error| WriteError::Unavailable(error.to_string()))
     }
 
     async fn exchange_notices(&self, notice: InsertNodeNotice) -> Result<Vec<InsertNodeNotice>, WriteError> {

@@ -12,7 +12,7 @@ use crate::admin::{
 };
 use crate::backups::{BackupService, ConfiguredBackups, RestoreReport, hide_restored_erasures};
 use crate::hints::HintDelivery;
-use crate::lifecycle::{ConfiguredBucket, LifecycleServices, MetadataStore, RaftMetadataStore};
+use crate::lifecycle::{ConfiguredBucket, LifecycleServices, MetadataStore, RaftMetadataStore, StoredRevocations};
 use crate::local_node::{LocalNode, hint_recipient_lookup};
 use crate::server::{StorageService, routes};
 use crate::snapshots::{ClusterSnapshotSource, RestoreMode, SnapshotManager, snapshot_router};
@@ -154,6 +154,9 @@ async fn run(
         &restore,
     )
     .await?;
+    server
+        .access()
+        .share_revocations(Arc::new(StoredRevocations(node.metadata.clone())));
     let backups = BackupService::new(
         backups,
         path,

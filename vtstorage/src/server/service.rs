@@ -284,6 +284,11 @@ impl Storage for StorageService {
         Ok(Response::new(lease_to_proto(lease)))
     }
 
+    async fn revoke_sessions(&self, request: Request<proto::SessionRevocations>) -> Result<Response<Done>, Status> {
+        let revoked = self.node.revoke_sessions(request.into_inner().into()).await;
+        revoked.map(|()| Response::new(Done {})).map_err(write_status)
+    }
+
     type ExchangeStream = BoxStream<'static, Result<proto::Notice, Status>>;
 
     /// Stores an insert node's notice, and returns those of the others.

@@ -101,7 +101,7 @@ impl ClusterCommand {
             // The first key is never replaced, and a node that has received it keeps it.
             Self::ShareKey { .. } => true,
             // What it records has already happened.
-            Self::RecordLosses(_) => true,
+            Self::RecordLosses(_) | Self::RevokeSessions(_) => true,
         }
     }
 }

@@ -259,6 +259,10 @@ fn apply_rebalancing_or_upgrade(
         ClusterCommand::RaiseLevel { level, members } => raise_level(state, *level, members),
         ClusterCommand::ShareKey { key, enforced } => Ok(members_key::share(state, key, *enforced)),
         ClusterCommand::RecordLosses(losses) => Ok(event_if(state.losses.merge(losses), ClusterEvent::LossesRecorded)),
+        ClusterCommand::RevokeSessions(revocations) => Ok(event_if(
+            Arc::make_mut(&mut state.revoked_sessions).merge(revocations),
+            ClusterEvent::SessionsRevoked,
+        )),
         // All other commands are handled by the caller.
         _ => Ok(Vec::new()),
     }

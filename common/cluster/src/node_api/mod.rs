@@ -7,7 +7,10 @@ pub(super) mod erasure;
 pub(super) mod peer;
 pub(super) mod stats;
 
-use crate::{ClusterState, DownsamplingAdmin, ErasureAdmin, NodeId, NodeOperation, RemoteWriteLease, Slot, SlotSet};
+use crate::{
+    ClusterState, DownsamplingAdmin, ErasureAdmin, NodeId, NodeOperation, RemoteWriteLease, SessionRevocations, Slot,
+    SlotSet,
+};
 use bytes::Bytes;
 use common_macros::boxed_async;
 use common_model::ids::{Epoch, RequestId, TenantId};
@@ -163,6 +166,11 @@ pub trait StorageNode: Send + Sync + 'static {
     /// resulting lease. Any node forwards the call to the leader.
     async fn acquire_remote_write_lease(&self, _: RemoteWriteLease) -> Result<RemoteWriteLease, WriteError> {
         Err(WriteError::Unavailable("this node does not support leases".to_owned()))
+    }
+
+    /// Records through Raft that browser sessions have ended. Any node forwards the call to the leader.
+    async fn revoke_sessions(&self, _: SessionRevocations) -> Result<(), WriteError> {
+        Err(WriteError::Unavailable("this node does not record sessions".to_owned()))
     }
 
     /// Stores a notice until its sender replaces it, or for an hour, and returns the notices of the other senders

@@ -3,8 +3,9 @@
 use crate::{
     BackupOwnerChange, ClusterId, ClusterSettings, CountdownTick, DiskLimit, DownsamplingChange, ErasureChange,
     ExplicitFlags, FeatureLevel, LifecycleFlags, LossRegistry, MembersKey, NewMember, NodeId, NodeWeight,
-    PartitionReopening, PendingDiskLimit, ReaderAssignment, RemoteWriteLease, ResolvedFlags, SlotOwners, SlotSet,
-    SlownessChange, SplitBrainBranch, TenantChange, TieringChange, TransferSpec, VerificationChange,
+    PartitionReopening, PendingDiskLimit, ReaderAssignment, RemoteWriteLease, ResolvedFlags, SessionRevocations,
+    SlotOwners, SlotSet, SlownessChange, SplitBrainBranch, TenantChange, TieringChange, TransferSpec,
+    VerificationChange,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -280,6 +281,8 @@ pub enum ClusterCommand {
     ReportReclaimed { node: NodeId, version: u64 },
     /// Merges these records into [`crate::ClusterState::losses`].
     RecordLosses(LossRegistry),
+    /// Merges these revocations into [`crate::ClusterState::revoked_sessions`].
+    RevokeSessions(SessionRevocations),
 }
 
 impl ClusterCommand {
@@ -328,6 +331,7 @@ impl ClusterCommand {
             | Self::RequestReclaim
             | Self::ReportReclaimed { .. }
             | Self::RecordLosses(_) => FeatureLevel::DURABILITY,
+            Self::RevokeSessions(_) => FeatureLevel::ACCESS,
             Self::Init { .. }
             | Self::AddMember(_)
             | Self::UpdateMember { .. }

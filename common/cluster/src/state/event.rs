@@ -131,6 +131,8 @@ pub enum ClusterEvent {
     ReclaimChanged,
     /// The record of losses has grown.
     LossesRecorded,
+    /// Browser sessions have ended.
+    SessionsRevoked,
     /// An event from a leader of a later release that this release does not know.
     #[serde(untagged)]
     Newer(serde_json::Value),

@@ -20,6 +20,7 @@ pub(super) mod readers;
 pub(super) mod rejection;
 pub(super) mod remote_write_lease;
 pub(super) mod retention_rules;
+pub(super) mod revocations;
 pub(super) mod settings;
 pub(super) mod slowness;
 pub(super) mod split_brain;
@@ -40,6 +41,7 @@ use common_model::ids::Epoch;
 use downsampling::DownsamplingState;
 use erasure::ErasureRegistry;
 use losses::LossRegistry;
+use revocations::SessionRevocations;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -239,6 +241,8 @@ pub struct ClusterState {
     /// Only visible to storage nodes.
     #[serde(default, skip_serializing_if = "LossRegistry::is_empty")]
     pub losses: LossRegistry,
+    #[serde(default, skip_serializing_if = "SessionRevocations::is_empty")]
+    pub revoked_sessions: Arc<SessionRevocations>,
 }
 
 impl ClusterState {
@@ -273,6 +277,7 @@ impl ClusterState {
             backup_owner: BackupOwner::default(),
             verification: VerificationState::default(),
             losses: LossRegistry::default(),
+            revoked_sessions: Arc::default(),
         }
     }
 

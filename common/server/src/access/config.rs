@@ -7,7 +7,7 @@ use super::gate::AuthGate;
 use super::hosts::HostName;
 use super::permissions::RoutePermissions;
 use super::providers::RemoteProviderRegistry;
-use super::revocations::SessionRevocations;
+use super::revocations::RevocationTracker;
 use super::users::UserRegistry;
 use crate::tenancy::TenantRegistry;
 use clap::Args;
@@ -67,7 +67,7 @@ impl AccessConfig {
             .fill(&mut process_key)
             .map_err(|_| AccessError::NoRandomness)?;
         let remotes = RemoteProviderRegistry::default();
-        let revocations = Arc::<SessionRevocations>::default();
+        let revocations = Arc::<RevocationTracker>::default();
         HotReloaded::watch("users", files, move || {
             let mut users = load_users(&path, &secrets, &process_key, &remotes)?;
             users.adopt_revocations(revocations.clone());

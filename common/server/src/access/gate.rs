@@ -299,6 +299,9 @@ fn to_rejection(failure: AuthFailure, may_be_grafana: bool, audit: &AuditContext
         AuthFailure::MissingCredentials => AuthRejection::Unauthenticated("credentials are required".to_owned()),
         AuthFailure::InvalidCredentials => AuthRejection::Unauthenticated("invalid credentials".to_owned()),
         AuthFailure::TooManyChecks => AuthRejection::Busy("too many password checks are in progress".to_owned()),
+        AuthFailure::RevocationsUnknown => {
+            AuthRejection::Busy("sessions cannot be checked until this node has reached a storage node".to_owned())
+        }
         AuthFailure::Token(error) => {
             audit.record_rejection(&error.reason());
             match &error {

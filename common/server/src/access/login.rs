@@ -6,9 +6,11 @@ use super::file_error::UsersFileError;
 use super::providers::{
     DeviceLoginOption, LoginRedirect, ProviderError, ResourceMetadata, SsoLoginOutcome, account_prompt_cookie,
 };
+use super::revocations::RevocationStore;
 use super::sessions;
 use super::users::{AuthFailure, UserRegistry};
 use axum::http::HeaderMap;
+use common_plan::contract::WriteError;
 use serde::Serialize;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -52,9 +54,19 @@ pub struct LogoutOutcome {
     pub cookies: Vec<String>,
     /// The URL at which the browser ends its session with the provider or the proxy.
     pub provider_logout_url: Option<String>,
+    /// The reason why the session has so far ended only in this process.
+    pub store_error: Option<WriteError>,
 }
 
 impl AccessControl {
+    /// Makes sessions end on all nodes that use `store`, and stay ended after a restart. Must be called within a Tokio
+    /// runtime, before requests are served.
+    pub fn share_revocations(&self, store: Arc<dyn RevocationStore>) {
+        if let Some(users) = self.users() {
+            users.revocations.share(store);
+        }
+    }
+
     /// Returns the available login methods. An SSO login starts at `BASE/NAME`, and the provider redirects back to
     /// `BASE/NAME/done`.
     pub fn login_options(&self, base: &str) -> LoginOptions {
@@ -118,7 +130,10 @@ impl AccessControl {
         };
         users.login(credentials, peer, tls).await.map_err(|error| match error {
             AuthFailure::TooManyChecks => LoginError::TooManyChecks,
-            AuthFailure::InvalidCredentials | AuthFailure::MissingCredentials | AuthFailure::Token(_) => {
+            AuthFailure::InvalidCredentials
+            | AuthFailure::MissingCredentials
+            | AuthFailure::RevocationsUnknown
+            | AuthFailure::Token(_) => {
                 count_rejection();
                 LoginError::InvalidCredentials
             }
@@ -166,7 +181,7 @@ impl AccessControl {
     /// True if the browser that sent `headers` has a valid session.
     pub fn has_session(&self, headers: &HeaderMap) -> bool {
         let session = self.users().zip(sessions::parse_cookie(headers));
-        session.is_some_and(|(users, cookie)| users.by_session(&cookie).is_some())
+        session.is_some_and(|(users, cookie)| matches!(users.by_session(&cookie), Ok(Some(_))))
     }
 
     /// Ends the session of the browser that sent `headers`. After a logout at the provider, the browser returns to the
@@ -177,9 +192,16 @@ impl AccessControl {
             ..LogoutOutcome::default()
         };
         let Some(users) = self.users() else { return outcome };
-        if let Some(user) = sessions::parse_cookie(headers).and_then(|cookie| users.logout(&cookie)) {
-            outcome.user = Some(user.name.clone());
-            outcome.subject = user.subject().map(str::to_owned);
+        if let Some(cookie) = sessions::parse_cookie(headers)
+            && let Some(session) = users.signed_session(&cookie)
+        {
+            let user = &session.user;
+            if users.revocations.has_ended(&session) != Some(true) {
+                outcome.user = Some(user.name.clone());
+                outcome.subject = user.subject().map(str::to_owned);
+            }
+            // Also if the session has ended here, because an earlier attempt to store that may have failed.
+            outcome.store_error = users.revocations.end_session(&cookie, session.started_at).await.err();
             if let Some(login) = user.provider().and_then(|name| users.providers.sso_login(name).ok()) {
                 outcome.cookies.push(account_prompt_cookie());
                 outcome.provider_logout_url = login.logout_url(target).await;

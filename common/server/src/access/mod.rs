@@ -45,4 +45,5 @@ pub use providers::{
     DeviceLoginOption, LoginRedirect, MCP_PATH, MCP_RESOURCE_PATHS, MCP_TEMPO_PATH, ProviderDataError, ProviderError,
     RESOURCE_METADATA_PATH, ResourceMetadata, SsoLoginOutcome, TrustSettings, account_prompt_cookie,
 };
+pub use revocations::RevocationStore;
 pub use user::{Principal, UserName};

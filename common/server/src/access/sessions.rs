@@ -97,9 +97,9 @@ pub(super) struct SessionCookie {
 }
 
 impl SessionCookie {
-    /// Returns the expiry time and the signature, which identify the session.
-    pub(super) fn id(&self) -> (u64, Vec<u8>) {
-        (self.expires_at, self.signature.clone())
+    /// Returns the signature, which identifies the session.
+    pub(super) fn signature(&self) -> &[u8] {
+        &self.signature
     }
 
     /// Returns the start time of a session with this lifetime.

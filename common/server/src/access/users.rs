@@ -3,10 +3,11 @@
 use super::credentials::{ClientCredentials, parse_credentials};
 use super::passwords::{PasswordVerifier, TooManyChecks};
 use super::providers::{IdentityProviders, ProviderError, TokenRoute};
-use super::revocations::{SessionGroup, SessionRevocations, SignedSession};
+use super::revocations::{RevocationTracker, SessionGroup, SignedSession};
 use super::sessions::{SESSION_TTL, SessionCookie, SessionSigner};
 use super::user::{AuthUser, TokenDigest, token_digest};
 use axum::http::HeaderMap;
+use common_cluster::SessionGroupId;
 use std::net::IpAddr;
 use std::sync::Arc;
 use subtle::{Choice, ConditionallySelectable as _, ConstantTimeEq as _};
@@ -17,7 +18,7 @@ pub(super) struct UserRegistry {
     passwords: PasswordVerifier,
     pub(super) providers: IdentityProviders,
     pub(super) sessions: SessionSigner,
-    revocations: Arc<SessionRevocations>,
+    pub(super) revocations: Arc<RevocationTracker>,
     pub(super) health_is_public: bool,
     pub(super) metrics_are_public: bool,
 }
@@ -29,6 +30,8 @@ pub(super) enum AuthFailure {
     InvalidCredentials,
     /// The password was not checked, because too many checks are in progress.
     TooManyChecks,
+    /// This node does not know yet which sessions have ended.
+    RevocationsUnknown,
     Token(ProviderError),
 }
 
@@ -73,17 +76,29 @@ impl UserRegistry {
 
     /// Makes this version of the users file share `revocations` with the earlier ones, and records the sessions that
     /// it ends.
-    pub(super) fn adopt_revocations(&mut self, revocations: Arc<SessionRevocations>) {
+    pub(super) fn adopt_revocations(&mut self, revocations: Arc<RevocationTracker>) {
         let of_passwords = self.users.iter().filter_map(|user| password_group(user));
         let of_providers = self.providers.sso_logins().map(|login| login.session_group());
-        let of_key = SessionGroup::Key(self.sessions.key_fingerprint());
+        let of_key = SessionGroup::Key(&self.sessions.key_fingerprint()).id();
         revocations.set_configured(of_passwords.chain(of_providers).chain([of_key]).collect());
         self.providers.end_excluded_sessions(&revocations);
         self.revocations = revocations;
     }
 
     /// Returns the user of a session cookie, if the session is valid. The user may have lost all grants.
-    pub(super) fn by_session(&self, cookie: &SessionCookie) -> Option<Arc<AuthUser>> {
+    pub(super) fn by_session(&self, cookie: &SessionCookie) -> Result<Option<Arc<AuthUser>>, AuthFailure> {
+        let Some(session) = self.signed_session(cookie) else {
+            return Ok(None);
+        };
+        let has_ended = self
+            .revocations
+            .has_ended(&session)
+            .ok_or(AuthFailure::RevocationsUnknown)?;
+        Ok((!has_ended).then_some(session.user))
+    }
+
+    /// Returns the session of a cookie that has a valid signature.
+    pub(super) fn signed_session(&self, cookie: &SessionCookie) -> Option<SignedSession> {
         // Names in the users file never contain a colon.
         let mut session = match cookie.name.split_once(':') {
             Some((provider, _)) => self
@@ -93,9 +108,12 @@ impl UserRegistry {
                 .session(&self.sessions, cookie)?,
             None => self.password_session(cookie)?,
         };
-        session.groups.push(SessionGroup::Key(self.sessions.key_fingerprint()));
-        session.groups.push(SessionGroup::user(&cookie.name));
-        (!self.revocations.has_ended(cookie, &session)).then_some(session.user)
+        session.groups.extend([
+            SessionGroup::Cookie(cookie.signature()).id(),
+            SessionGroup::User(&cookie.name).id(),
+            SessionGroup::Key(&self.sessions.key_fingerprint()).id(),
+        ]);
+        Some(session)
     }
 
     fn password_session(&self, cookie: &SessionCookie) -> Option<SignedSession> {
@@ -107,13 +125,6 @@ impl UserRegistry {
             started_at: cookie.started_at(SESSION_TTL),
             groups: vec![password_group(user)?],
         })
-    }
-
-    /// Ends the session of a cookie, if it is valid, and returns its user.
-    pub(super) fn logout(&self, cookie: &SessionCookie) -> Option<Arc<AuthUser>> {
-        let user = self.by_session(cookie)?;
-        self.revocations.end_session(cookie);
-        Some(user)
     }
 
     /// Verifies the credentials and returns the `set-cookie` header that starts a session.
@@ -143,7 +154,7 @@ impl UserRegistry {
         }
         let credentials = parse_credentials(headers);
         if let (ClientCredentials::Missing, Some(session)) = (&credentials, session)
-            && let Some(user) = self.by_session(&session).filter(|user| user.has_grants())
+            && let Some(user) = self.by_session(&session)?.filter(|user| user.has_grants())
         {
             return Ok(user);
         }
@@ -195,6 +206,6 @@ impl UserRegistry {
     }
 }
 
-fn password_group(user: &AuthUser) -> Option<SessionGroup> {
-    Some(SessionGroup::password(&user.name, user.password()?))
+fn password_group(user: &AuthUser) -> Option<SessionGroupId> {
+    Some(SessionGroup::Password(&user.name, user.password()?).id())
 }

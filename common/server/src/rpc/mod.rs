@@ -23,6 +23,7 @@ pub mod proto;
 pub mod pull_frames;
 mod rejections;
 pub mod result_frames;
+mod revocations;
 mod secrets;
 mod state;
 pub mod status;

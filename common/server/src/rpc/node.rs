@@ -17,7 +17,8 @@ use super::{MAX_MESSAGE_BYTES, MAX_STATE_MESSAGE_BYTES, messages, proto, status,
 use common_cluster::{
     ClusterId, ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice, NodeId,
     NodeOperation, NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItem,
-    PullItemStream, RemoteWriteLease, ReplicaWrite, SpanPullRequest, StorageNode, StoreStats, TrashStats,
+    PullItemStream, RemoteWriteLease, ReplicaWrite, SessionRevocations, SpanPullRequest, StorageNode, StoreStats,
+    TrashStats,
 };
 use common_macros::boxed_async;
 use common_model::date::Date;
@@ -321,6 +322,11 @@ impl StorageNode for StorageNodeClient {
     async fn acquire_remote_write_lease(&self, lease: RemoteWriteLease) -> Result<RemoteWriteLease, WriteError> {
         let response = self.client.clone().take_duty(lease_to_proto(lease)).await;
         to_write_result(response).map(lease_from_proto)
+    }
+
+    async fn revoke_sessions(&self, revocations: SessionRevocations) -> Result<(), WriteError> {
+        let request = proto::SessionRevocations::from(&revocations);
+        to_unit_result(self.client.clone().revoke_sessions(request).await)
     }
 
     async fn exchange_notices(&self, notice: InsertNodeNotice) -> Result<Vec<InsertNodeNotice>, WriteError> {

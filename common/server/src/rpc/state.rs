@@ -10,6 +10,7 @@ use common_cluster::{
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
+use std::sync::Arc;
 use tonic::Status;
 
 /// Encodes the state for a receiver that already has `known_version` (0 for none). The state is omitted unless it is
@@ -79,6 +80,7 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         backup_owner: _,
         verification: _,
         losses: _,
+        revoked_sessions,
         tenants,
         downsampling,
         tiering: bucket,
@@ -116,6 +118,7 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         // Correcting a clock may have lowered `read_before` since the loss.
         bucket_only_before: bucket.bucket_only_before.min(bucket.read_before).0,
         readers: readers.current.iter().map(|node| node.0).collect(),
+        revoked_sessions: (!revoked_sessions.is_empty()).then(|| revoked_sessions.as_ref().into()),
     }
 }
 
@@ -209,6 +212,7 @@ fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFra
         backup_owner: Default::default(),
         verification: Default::default(),
         losses: Default::default(),
+        revoked_sessions: Arc::new(state.revoked_sessions.unwrap_or_default().into()),
         tenants: tenants_from_proto(&state.tenants).into(),
         tiering: TieringState {
             bucket_only_before: Date(state.bucket_only_before),

@@ -120,7 +120,7 @@ impl SsoServer {
 
 #[test]
 fn undoing_a_change_does_not_bring_sessions_back() {
-    let sso = SsoServer::start();
+    let mut sso = SsoServer::start();
     let cookies = [sso.login("ann"), sso.login_with_password()];
     let statuses = || cookies.each_ref().map(|cookie| sso.status(cookie));
     assert_eq!(statuses(), [200, 200]);
@@ -137,15 +137,27 @@ fn undoing_a_change_does_not_bring_sessions_back() {
     sso.restore_users();
     assert_eq!(sso.status(&cookie), 401);
     sso.assert_can_login("ann");
+
+    // A logout waits until all revocations so far are stored.
+    sso.logout(&sso.login("bob"));
+    sso.server.kill();
+    sso.server.start_again();
+    assert_eq!(
+        [&cookies[0], &cookies[1], &cookie].map(|cookie| sso.status(cookie)),
+        [401; 3]
+    );
 }
 
 #[test]
 fn logout_ends_copies_of_the_cookie_but_no_other_session() {
-    let sso = SsoServer::start();
+    let mut sso = SsoServer::start();
     let sso_sessions = [sso.login("ann"), sso.login("ann")];
     let password_sessions = [sso.login_with_password(), sso.login_with_password()];
     for [ended, other] in [sso_sessions, password_sessions] {
         sso.logout(&ended);
+        assert_eq!([sso.status(&ended), sso.status(&other)], [401, 200]);
+        sso.server.kill();
+        sso.server.start_again();
         assert_eq!([sso.status(&ended), sso.status(&other)], [401, 200]);
     }
 }

@@ -15,6 +15,7 @@ use crate::access::sessions::{SessionCookie, SessionSigner, SessionTicket};
 use axum::http::HeaderMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use common_cluster::SessionGroupId;
 use serde::Deserialize;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -184,9 +185,9 @@ impl SsoLogin<'_> {
         if may_be_denied || provider.is_denied(&identity.name, identity.subject.as_deref()) {
             return None;
         }
-        let mut groups = vec![self.session_group(), SessionGroup::Provider(provider.name.to_string())];
+        let mut groups = vec![self.session_group(), SessionGroup::Provider(&provider.name).id()];
         if let Some(subject) = &identity.subject {
-            groups.push(SessionGroup::user(&format!("{}:{subject}", provider.name)));
+            groups.push(SessionGroup::User(&format!("{}:{subject}", provider.name)).id());
         }
         Some(SignedSession {
             user: Arc::new(provider.user(identity)),
@@ -196,8 +197,8 @@ impl SsoLogin<'_> {
     }
 
     /// Returns the group of the sessions that are started with the current settings.
-    pub(in crate::access) fn session_group(&self) -> SessionGroup {
-        SessionGroup::ProviderSettings(self.provider.name.to_string(), self.session_binding())
+    pub(in crate::access) fn session_group(&self) -> SessionGroupId {
+        SessionGroup::ProviderSettings(&self.provider.name, &self.session_binding()).id()
     }
 
     /// Returns the provider's logout URL, if provider logout is enabled and supported. The browser then returns to the

@@ -45,7 +45,7 @@ pub(super) use provider::GROUPS_TRUNCATED_MESSAGE;
 pub(super) use remote::RemoteProviderRegistry;
 
 use super::UsersFileError;
-use super::revocations::{SessionGroup, SessionRevocations};
+use super::revocations::{RevocationTracker, SessionGroup};
 use super::sessions::now;
 use super::user::{AuthUser, TokenDigest, token_digest};
 use axum::http::header::AUTHORIZATION;
@@ -105,13 +105,13 @@ impl IdentityProviders {
 
     /// Ends the sessions that `sessions_not_before` and `denied_users` exclude, so that they stay ended if these
     /// settings are removed.
-    pub(super) fn end_excluded_sessions(&self, revocations: &SessionRevocations) {
+    pub(super) fn end_excluded_sessions(&self, revocations: &RevocationTracker) {
         for SsoLogin { provider, registration } in self.sso_logins() {
             if let Some(time) = registration.sessions_not_before {
-                revocations.end_group(SessionGroup::Provider(provider.name.to_string()), time);
+                revocations.end_group(SessionGroup::Provider(&provider.name).id(), time);
             }
             for user in &provider.denied_users {
-                revocations.end_group(SessionGroup::user(user), now());
+                revocations.end_group(SessionGroup::User(user).id(), now());
             }
         }
     }

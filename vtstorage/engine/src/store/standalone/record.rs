@@ -5,8 +5,8 @@ use super::retention::UNLIMITED_RETENTION;
 use crate::store::disk::rocks::RocksStore;
 use crate::store::disk::{families, keys};
 use common_cluster::{
-    BackupOwner, ClusterState, DownsamplingState, ErasureRegistry, FlagSetting, LossRegistry, TenantOverrides,
-    TieringState, TrashState,
+    BackupOwner, ClusterState, DownsamplingState, ErasureRegistry, FlagSetting, LossRegistry, SessionRevocations,
+    TenantOverrides, TieringState, TrashState,
 };
 use common_model::date::Date;
 use rocksdb::WriteBatch;
@@ -46,6 +46,8 @@ pub(super) struct LifecycleRecord {
     /// A cluster member records its own losses here, from where its cluster imports them.
     #[serde(default, skip_serializing_if = "LossRegistry::is_empty")]
     pub(super) losses: LossRegistry,
+    #[serde(default, skip_serializing_if = "SessionRevocations::is_empty")]
+    pub(super) revoked_sessions: Arc<SessionRevocations>,
 }
 
 /// The field that every versioned JSON record has.
@@ -82,6 +84,7 @@ impl LifecycleRecord {
             tiering: state.tiering.clone(),
             backup_owner: state.backup_owner.clone(),
             losses: state.losses.clone(),
+            revoked_sessions: state.revoked_sessions.clone(),
         }
     }
 
@@ -100,6 +103,7 @@ impl LifecycleRecord {
             tiering: self.tiering,
             backup_owner: self.backup_owner,
             losses: self.losses,
+            revoked_sessions: self.revoked_sessions,
             ..ClusterState::standalone(retention, trash_period)
         }
     }
@@ -121,6 +125,7 @@ impl LifecycleRecord {
             || self.tiering.folder.is_some()
             || !self.backup_owner.is_empty()
             || !self.losses.is_empty()
+            || !self.revoked_sessions.is_empty()
     }
 
     /// Returns `None` for a new store, and for one that only earlier releases have opened.
