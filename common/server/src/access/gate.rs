@@ -11,6 +11,7 @@ use super::requested_scope::RequestedScope;
 use super::sessions::{self, SessionCookie};
 use super::user::{AuthUser, Principal, UserName};
 use super::users::{AuthFailure, UserRegistry};
+use super::watch::AccessWatch;
 use crate::audit::AuditContext;
 use crate::tenancy::{self, TenantRegistry};
 use axum::extract::Request;
@@ -127,6 +128,20 @@ impl AuthGate {
         }
     }
 
+    /// Returns the means to notice when an admitted request loses its access, or `None` if it needed no credentials.
+    pub(crate) fn watch(&self, request: &Request, peer: Option<IpAddr>) -> Option<AccessWatch> {
+        let principal = request.extensions().get::<Principal>()?;
+        let path = request.uri().path();
+        Some(AccessWatch {
+            users: self.users.clone()?,
+            headers: request.headers().clone(),
+            route: TokenRoute::of_path(path),
+            peer,
+            requirement: self.permissions.for_path(path),
+            tenants: principal.requested_tenants.clone(),
+        })
+    }
+
     /// Rejects a request that a page on another site may have made a browser send.
     fn check_browser(
         &self,
@@ -197,13 +212,8 @@ impl AuthGate {
         user: Option<&AuthUser>,
         audit: &AuditContext,
     ) -> Result<RequestedScope, AuthRejection> {
-        let permission = match requirement {
-            AccessRequirement::Permission(permission) => permission,
-            AccessRequirement::MultiTenantSelect | AccessRequirement::TenantListing => Permission::Select,
-            AccessRequirement::Maintenance | AccessRequirement::AdminBroadcast => Permission::Admin,
-            AccessRequirement::Health | AccessRequirement::Public | AccessRequirement::InternalRpc => {
-                return Ok(RequestedScope::default());
-            }
+        let Some(permission) = requirement.permission() else {
+            return Ok(RequestedScope::default());
         };
         if let Some(user) = user.filter(|user| !user.has_permission(permission)) {
             return Err(forbidden(
@@ -289,7 +299,7 @@ fn forbidden(user: &AuthUser, permission: Permission, reason: String) -> AuthRej
 
 /// Converts an authentication failure into a rejection. With `may_be_grafana`, the client may wrongly expect that a
 /// user's token was forwarded.
-fn to_rejection(failure: AuthFailure, may_be_grafana: bool, audit: &AuditContext) -> AuthRejection {
+pub(super) fn to_rejection(failure: AuthFailure, may_be_grafana: bool, audit: &AuditContext) -> AuthRejection {
     match failure {
         AuthFailure::MissingCredentials if may_be_grafana => AuthRejection::Unauthenticated(
             "credentials are required; Grafana does not forward the user's token when streaming: turn streaming off \

@@ -27,6 +27,7 @@ mod revocations;
 mod sessions;
 mod user;
 mod users;
+mod watch;
 
 pub use admin_guard::{AdminAccess, AdminRequestGuard};
 pub use admin_scope::AdminScope;

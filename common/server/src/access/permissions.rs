@@ -61,6 +61,16 @@ pub enum AccessRequirement {
 }
 
 impl AccessRequirement {
+    /// Returns the permission that a user needs, if any.
+    pub(super) fn permission(self) -> Option<Permission> {
+        match self {
+            Self::Permission(permission) => Some(permission),
+            Self::MultiTenantSelect | Self::TenantListing => Some(Permission::Select),
+            Self::Maintenance | Self::AdminBroadcast => Some(Permission::Admin),
+            Self::Health | Self::Public | Self::InternalRpc => None,
+        }
+    }
+
     /// True if the route is meant for operators.
     fn is_admin_route(self) -> bool {
         matches!(

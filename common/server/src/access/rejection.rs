@@ -29,9 +29,9 @@ impl AuthRejection {
         Self::Invalid(error.to_string())
     }
 
-    /// Builds the response to a request with these headers. The caller adds the challenge to a 401 response.
-    pub(super) fn respond(self, headers: &HeaderMap) -> Response {
-        let (http, grpc, text) = match &self {
+    /// Returns the status and the message, for HTTP and gRPC.
+    pub(super) fn status(&self) -> RequestRejection {
+        let (http, grpc, text) = match self {
             Self::Unauthenticated(text) => (StatusCode::UNAUTHORIZED, Code::Unauthenticated, text.clone()),
             Self::MissingAdminToken(file) => (
                 StatusCode::UNAUTHORIZED,
@@ -45,11 +45,15 @@ impl AuthRejection {
             Self::Invalid(text) => (StatusCode::BAD_REQUEST, Code::InvalidArgument, text.clone()),
             Self::Busy(text) => (StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable, text.clone()),
         };
-        let rejection = RequestRejection {
+        RequestRejection {
             retry_after: matches!(self, Self::Busy(_)).then_some(Duration::from_secs(1)),
             ..RequestRejection::new(http, grpc, text)
-        };
-        let mut response = rejection.to_response(BodyFormat::from_headers(headers));
+        }
+    }
+
+    /// Builds the response to a request with these headers. The caller adds the challenge to a 401 response.
+    pub(super) fn respond(self, headers: &HeaderMap) -> Response {
+        let mut response = self.status().to_response(BodyFormat::from_headers(headers));
         match self {
             Self::MissingAdminToken(_) => ErrorCode::AdminTokenRequired.add_to(response.headers_mut()),
             Self::Forbidden(_, Some(code)) => code.add_to(response.headers_mut()),

@@ -1,6 +1,7 @@
 //! Combines all routes of a server into one service.
 
 use super::PeerAddr;
+use super::access_end::respond_until;
 use super::cors::CorsPolicy;
 use super::known_apis::RequestSummary;
 use super::path::{NormalizedUri, OriginalRequestUri, PathPrefix, redirect_into_directory};
@@ -160,7 +161,13 @@ impl HttpApp {
         {
             return Ok(self.explain(&summary, *rejection, RejectedBy::AccessControl));
         }
-        let response = self.router.call(request).await?;
+        let watch = self.gate.as_ref().and_then(|gate| gate.watch(&request, peer));
+        let end = watch.map(|watch| Box::pin(watch.wait_until_ended()));
+        let handler = self.router.call(request);
+        let response = match end {
+            Some(end) => respond_until(end, summary.format, handler).await,
+            None => handler.await?,
+        };
         let rejected_by = match ErrorCode::from_headers(response.headers()) {
             Some(ErrorCode::UnknownPath) => RejectedBy::Router,
             _ => RejectedBy::Handler,

@@ -5,6 +5,7 @@
 //! server for each socket ([`ServerGroup`]). HTTP/1 and HTTP/2 with prior knowledge (and therefore gRPC) are detected
 //! per connection. This module knows API paths only to explain misdirected requests.
 
+mod access_end;
 mod admin_guard;
 mod app;
 mod audit_layer;

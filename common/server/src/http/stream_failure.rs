@@ -7,9 +7,10 @@
 use super::stream::ConnectionOutput;
 use axum::body::{Body, HttpBody as _};
 use axum::http::Version;
-use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
+use axum::http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::Response;
 use bytes::Bytes;
+use common_base::rpc_status::BodyFormat;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::io;
 use std::sync::Arc;
@@ -41,8 +42,10 @@ pub async fn append_stream_errors(mut response: Response) -> Response {
     let header = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
     let is_csv = header(CONTENT_TYPE).is_some_and(|media_type| media_type.starts_with("text/csv"));
     let declared_length = header(CONTENT_LENGTH).and_then(|length| length.parse().ok());
-    let failure = StreamFailure::default();
-    response.extensions_mut().insert(failure.clone());
+    let failure = response
+        .extensions_mut()
+        .get_or_insert_default::<StreamFailure>()
+        .clone();
     let writer = ErrorLineWriter {
         failure,
         is_csv,
@@ -63,6 +66,16 @@ pub async fn append_stream_errors(mut response: Response) -> Response {
         // The compression layer polls the stream once more after it has ended.
         Body::from_stream(chunks.fuse())
     })
+}
+
+/// True if the route reports failures with an error line, and an outer layer can still add one.
+pub(super) fn accepts_error_line(response: &Response) -> bool {
+    let headers = response.headers();
+    response.extensions().get::<StreamFailure>().is_some()
+        && headers
+            .get(CONTENT_ENCODING)
+            .is_none_or(|encoding| encoding == "identity")
+        && BodyFormat::from_headers(headers) != BodyFormat::Grpc
 }
 
 /// Follows a body, to end it with a line that cannot be taken for data.
