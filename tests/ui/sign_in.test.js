@@ -5,7 +5,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { assertAccessible, openBrowser, waitUntilStable } from './support/browser.js';
+import { assertAccessible, openBrowser, openUserMenu, waitUntilStable } from './support/browser.js';
 import { startServer } from './support/server.js';
 
 // The hash of "open sesame".
@@ -21,6 +21,12 @@ name = "collector"
 password_hash = "$2b$04$EGdrhbKUv8Oc9vGiXX0HQOo7/Y02M3gu7bREmrhnVk7cCKshM98su"
 rights = ["insert"]
 tenants = ["0:0"]
+
+[[user]]
+name = "bob"
+password_hash = "$2b$04$EGdrhbKUv8Oc9vGiXX0HQOo7/Y02M3gu7bREmrhnVk7cCKshM98su"
+rights = ["select"]
+tenants = ["2:*"]
 `;
 
 /** @type {Awaited<ReturnType<typeof openBrowser>>} */
@@ -38,6 +44,81 @@ before(async () => {
 after(async () => {
   await browser.close(server);
   await rm(folder, { recursive: true });
+});
+
+/** @typedef {Awaited<ReturnType<typeof browser.page>>} Page */
+
+/** @param {Page} page */
+const signInForm = (page) => page.getByRole('dialog', { name: 'Sign in' });
+
+/** @param {Page} page @param {string} name */
+async function signIn(page, name) {
+  await signInForm(page).getByLabel('Username').fill(name);
+  await signInForm(page).getByLabel('Password').fill('open sesame');
+  await signInForm(page).getByRole('button', { name: 'Sign in' }).click();
+  await signInForm(page).waitFor({ state: 'detached' });
+}
+
+/** @param {Page} page */
+async function clickSignOut(page) {
+  await openUserMenu(page);
+  await page.getByText('Sign out').click();
+}
+
+/** Sends a span that started a moment ago. @param {string} name */
+async function sendSpan(name) {
+  const start = BigInt(Date.now() - 2000) * 1_000_000n;
+  const id = start.toString(16).padStart(16, '0');
+  const span = { traceId: id + id, spanId: id, name, startTimeUnixNano: `${start}`, endTimeUnixNano: `${start + 9n}` };
+  const response = await fetch(`${server.url}/v1/traces`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json', authorization: `Basic ${btoa('collector:open sesame')}` },
+    body: JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [span] }] }] }),
+  });
+  assert.equal(response.status, 200);
+}
+
+test('a sign-out clears the other tabs, which their user can resume', async () => {
+  const page = await browser.page(`${server.url}/ui/`, { mayFail: true });
+  await signIn(page, 'ann');
+  const live = await page.context().newPage();
+  await live.goto(`${server.url}/ui/live`);
+  await sendSpan('payroll');
+  await live.getByText('payroll').waitFor();
+  await clickSignOut(page);
+  await signInForm(live).waitFor();
+  assert.equal(await live.getByText('payroll').count(), 0);
+  await signIn(live, 'ann');
+  await openUserMenu(live);
+  assert.match(live.url(), /\/ui\/live/);
+});
+
+test('the next user of a tab gets nothing of the previous one', async () => {
+  await sendSpan('salary');
+  const page = await browser.page(`${server.url}/ui/?q=name:salary`, { mayFail: true });
+  const stored = () => page.evaluate(() => JSON.stringify([{ ...localStorage }, { ...sessionStorage }]));
+  await signIn(page, 'ann');
+  await page.waitForFunction(() => localStorage.getItem('vt.opened')?.includes('salary'));
+  await waitUntilStable(page);
+  // The session expires.
+  await page.context().clearCookies();
+  await page.evaluate(() => document.dispatchEvent(new Event('visibilitychange')));
+  await signIn(page, 'bob');
+  await page.waitForURL((url) => !url.search.includes('salary'));
+  // A user of a whole account starts in its first tenant.
+  await page.getByTitle('Tenant').filter({ hasText: '2:0' }).waitFor();
+  assert.equal(await page.getByText('salary').count(), 0);
+  assert.doesNotMatch(await stored(), /salary|ann/);
+});
+
+test('a sign-out that fails says so, and can be repeated', async () => {
+  const page = await browser.page(`${server.url}/ui/`, { mayFail: true });
+  await signIn(page, 'ann');
+  await page.route('**/ui/session', (route) => route.abort(), { times: 1 });
+  await clickSignOut(page);
+  await page.getByText('You are still signed in').waitFor();
+  await page.getByRole('button', { name: 'Try again' }).click();
+  await signInForm(page).waitFor();
 });
 
 test('users sign in once, and sign out', async () => {

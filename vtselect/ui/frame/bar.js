@@ -45,7 +45,10 @@ export function topBar(signal) {
   const initialScope = scope();
   onUrlChange(() => scope() !== initialScope && location.reload(), signal);
   void import('./drop.js').then((module) => module.acceptFiles(signal));
-  void import('./recent.js').then((module) => module.trackRecent(signal));
+  void import('./user.js').then(async (module) => {
+    await module.watchUser(signal);
+    (await import('./recent.js')).trackRecent(signal);
+  });
   void import('./refresh_control.js').then((module) => setChildren(refresh, module.refreshButtons(signal)));
   bindFrameKeys(signal);
   const tenant = make('span', {});

@@ -5,6 +5,7 @@ import { pageUrl } from '../shared/address.js';
 import { fetchJson } from '../shared/api.js';
 import { setChildren, make } from '../shared/dom.js';
 import { formatSize } from '../usage/format.js';
+import { checkUser } from './user.js';
 
 /** @typedef {import('../shared/types.js').ServerInfo} ServerInfo */
 
@@ -30,6 +31,7 @@ export async function watchQuota(anchor) {
     if (document.visibilityState !== 'visible') return;
     // After a failure, the banner keeps its last state.
     const response = await fetchJson('ui/about', {}, { background: true }).catch(() => null);
+    if (response?.value.user !== info.user) await checkUser();
     if (response) draw(response.value);
   }, POLL_MS);
 }

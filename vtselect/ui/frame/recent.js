@@ -1,4 +1,4 @@
-// Recently opened traces and filters, for "Go to". The browser stores them for a day, or until sign-out.
+// Recently opened traces and filters, for "Go to". The browser stores them for a day, or until their user leaves.
 
 import { getParam, pagePath } from '../shared/address.js';
 

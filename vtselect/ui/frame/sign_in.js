@@ -1,9 +1,10 @@
 // The sign-in dialog, shared by all requests that wait for it. The session is in an HttpOnly cookie.
 
-import { apiBase, getParam, pageUrl } from '../shared/address.js';
-import { make } from '../shared/dom.js';
+import { apiBase, basePath, getParam, pageUrl } from '../shared/address.js';
+import { failureMessage } from '../shared/api.js';
+import { make, setChildren } from '../shared/dom.js';
 import { button, notice, toSentence } from '../shared/notice.js';
-import { clearRecent } from './recent.js';
+import { checkUser, forgetUser, replacePage } from './user.js';
 
 /** @typedef {{ passwords: boolean, providers: { label: string, url: string }[] }} SignInMethods The available sign-in methods */
 
@@ -13,10 +14,12 @@ const MAX_RETURN_URL_LENGTH = 2000;
 /** @type {Promise<void> | null} */
 let pendingSignIn = null;
 
-/** @returns {Promise<void>} Resolves once the user is signed in */
+/** @returns {Promise<void>} Resolves once the user is signed in. A page that was loaded for somebody else is replaced instead */
 export function signIn() {
-  pendingSignIn ??= fetchMethods()
+  pendingSignIn ??= checkUser()
+    .then(fetchMethods)
     .then((found) => new Promise((/** @type {(done: void) => void} */ done) => show(found, done)))
+    .then(checkUser)
     .finally(() => {
       pendingSignIn = null;
     });
@@ -91,12 +94,19 @@ function passwordForm(done) {
   );
 }
 
-/** Ends the session, at the identity provider too if the server redirects there, and reloads the page. */
+/** Ends the session, at the identity provider too if the server redirects there, and returns to the start page. */
 export async function signOut() {
-  clearRecent();
-  const response = await fetch(`${apiBase()}ui/session`, { method: 'DELETE' });
-  if (response.status === 200) location.assign((await response.json()).next);
-  else location.reload();
+  const response = await fetch(`${apiBase()}ui/session`, { method: 'DELETE' }).catch(() => null);
+  forgetUser();
+  if (response?.ok) {
+    const next = response.status === 200 && (await response.json().catch(() => null))?.next;
+    await replacePage(next || basePath());
+    return;
+  }
+  // The user may walk away, so the error replaces the data, and stays.
+  const reason = response ? await failureMessage(response) : 'you are still signed in, because the server cannot be reached';
+  const retry = button('Try again', () => void signOut());
+  setChildren(document.body, make('main', { role: 'alert' }, notice('Sign-out failed', make('p', {}, toSentence(reason)), retry)));
 }
 
 /** The notice for a user who may not read spans, or not those of this tenant. @param {string} reason The server's message */

@@ -181,10 +181,12 @@ impl AuthUser {
             Permission::Erase if self.has_permission(Permission::Select) => Permission::Select,
             other => other,
         };
+        let may_select_default =
+            self.provider().is_none() && self.has_permission_in(Permission::Select, TenantId::default());
         match tenants_with(&self.grants, permission).next() {
             Some(TenantPattern::One(tenant)) => *tenant,
             // The web UI specifies no tenant at first, and must be admitted so that it can offer the other tenants.
-            Some(TenantPattern::Account(account)) if permission == Permission::Select && self.provider().is_some() => {
+            Some(TenantPattern::Account(account)) if permission == Permission::Select && !may_select_default => {
                 TenantId::new(*account, 0)
             }
             // The probes of a federating node specify no tenant.
