@@ -1,4 +1,4 @@
-//! Table-driven authorization tests: every endpoint of every binary for every kind of user, over HTTP and gRPC.
+//! Authentication and authorization for every kind of credentials, over HTTP and gRPC. `route_walk` covers all routes.
 
 use crate::{path_flag, sha256};
 use base64::Engine as _;
@@ -11,7 +11,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use tests::process::{Server, ServerBinary, ServerOptions, TEST_TIMEOUT};
+use tests::process::{Server, ServerOptions, TEST_TIMEOUT};
 use tests::sample;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request};
@@ -28,135 +28,19 @@ enum RequiredAccess {
 }
 use RequiredAccess::{Admin, AnyUser, Insert, Metrics, Public, Select};
 
-const SINGLE_NODE_ENDPOINTS: &[(&str, &str, RequiredAccess)] = &[
-    ("GET", "/robots.txt", Public),
-    ("GET", "/health", AnyUser),
-    ("GET", "/-/healthy", AnyUser),
-    ("GET", "/-/ready", AnyUser),
-    ("GET", "/ping", AnyUser),
-    ("GET", "/insert/ready", AnyUser),
-    ("GET", "/metrics", Metrics),
-    ("GET", "/flags", Admin),
-    ("GET", "/openapi.json", Admin),
-    ("GET", "/cluster/status", Admin),
-    ("POST", "/internal/force_flush", Admin),
-    ("POST", "/internal/snapshot/list", Admin),
-    ("POST", "/internal/snapshot/prepare?name=a&backup_id=1", Admin),
-    ("POST", "/internal/snapshot/create?name=a", Admin),
-    ("POST", "/internal/snapshot/delete?name=a", Admin),
-    ("POST", "/internal/backup/begin", Admin),
-    ("POST", "/internal/backup/upload", Admin),
-    ("POST", "/internal/backup/commit", Admin),
-    ("POST", "/internal/backup/list", Admin),
-    ("POST", "/internal/backup/verify", Admin),
-    ("POST", "/internal/backup/delete", Admin),
-    ("POST", "/internal/backup/take-over", Admin),
-    ("POST", "/internal/backup/task", Admin),
-    ("POST", "/internal/force_merge", Admin),
+/// One endpoint for each kind of access, and paths that no router lists.
+const ENDPOINTS: &[(&str, &str, RequiredAccess)] = &[
     ("GET", "/", Public),
     ("GET", "/ui/", Public),
-    ("GET", "/ui/trace/1", Public),
-    ("GET", "/select/vmui/", Public),
-    ("POST", "/select/ui/session/x", Public),
-    ("GET", "/select/ui/about", Select),
-    ("GET", "/select/ui/outline?trace_id=1", Select),
-    ("GET", "/select/ui/unusual?trace_id=1", Select),
-    ("GET", "/select/ui/usual?duration=1&before=1", Select),
-    ("GET", "/select/ui/compare?a=1&b=2", Select),
-    ("POST", "/select/ui/explain", Select),
-    ("GET", "/select/ui/spans?trace_id=1&span_id=1", Select),
-    ("GET", "/select/ui/conversation?id=1", Select),
-    ("GET", "/select/ui/message?trace_id=1&span_id=1&hash=1", Select),
-    ("GET", "/select/ui/senders", Select),
-    ("GET", "/select/ui/status", Admin),
-    ("GET", "/select/alerts/preview?start=now-1m", Select),
-    ("GET", "/select/logsql/traces?query=*", Select),
-    ("GET", "/select/logsql/calls?query=*", Select),
-    ("GET", "/select/logsql/errors?query=*", Select),
-    ("GET", "/select/logsql/findings?query=*", Select),
-    ("GET", "/select/logsql/marks?query=*", Select),
-    ("GET", "/select/logsql/time_goes?query=*", Select),
-    ("GET", "/select/logsql/verdict?query=*&service=shop", Select),
-    ("GET", "/select/logsql/trace_differences?query=*&selection=*", Select),
-    ("GET", "/select/logsql/differences?query=*&selection=*", Select),
-    ("POST", "/", Insert),
-    ("GET", "/unknown", Admin),
-    ("POST", "/v1/traces", Insert),
-    ("POST", "/v1/traces/v1/traces", Insert),
-    ("POST", "/v1/metrics", Insert),
-    ("GET", "/insert/import", Insert),
-    ("POST", "/insert/import", Insert),
-    ("POST", "/insert/opentelemetry/v1/traces", Insert),
-    ("POST", "//insert///opentelemetry/v1/traces", Insert),
-    ("GET", "/select/unknown", Select),
-    ("GET", "/select/jaeger/api/services", Select),
-    ("GET", "/jaeger/api/services", Select),
-    ("GET", "//jaeger//api/services", Select),
-    ("GET", "/select/jaeger/api/services/x/operations", Select),
-    ("GET", "/select/jaeger/api/operations?service=x", Select),
-    ("GET", "/select/jaeger/api/traces?service=x", Select),
-    (
-        "GET",
-        "/select/jaeger/api/traces/0af7651916cd43dd8448eb211c80319c",
-        Select,
-    ),
-    ("GET", "/select/jaeger/api/dependencies?endTs=1&lookback=1", Select),
-    ("POST", "/select/jaeger/api/archive/1", Select),
-    ("POST", "/select/jaeger/api/transform", Select),
-    ("GET", "/select/jaeger/api/metrics/latencies", Select),
-    ("GET", "/select/jaeger/api/metrics/calls", Select),
-    ("GET", "/select/jaeger/api/metrics/errors", Select),
-    ("GET", "/select/jaeger/api/metrics/minstep", Select),
-    ("GET", "/select/tempo/api/echo", Select),
-    ("GET", "/select/tempo/api/search?q=%7B%7D", Select),
-    ("GET", "/select/tempo/api/v2/search/tags", Select),
-    ("GET", "/select/logsql/query?query=*", Select),
-    ("POST", "/select/logsql/query?query=*", Select),
-    ("GET", "/select/logsql/hits?query=*", Select),
-    ("GET", "/select/logsql/facets?query=*", Select),
-    ("GET", "/select/logsql/stats_query?query=*|count()", Select),
-    ("GET", "/select/logsql/stats_query_range?query=*|count()", Select),
-    ("GET", "/select/logsql/field_names?query=*", Select),
-    ("GET", "/select/logsql/field_values?query=*&field=x", Select),
-    ("GET", "/select/logsql/stream_field_names?query=*", Select),
-    ("GET", "/select/logsql/stream_field_values?query=*&field=x", Select),
-    ("GET", "/select/logsql/streams?query=*", Select),
-    ("GET", "/select/logsql/stream_ids?query=*", Select),
-    ("GET", "/select/logsql/tail", Select),
-    ("GET", "/select/logsql/corrected_query?query=*", Select),
-    ("GET", "/select/logsql/query_time_range?query=*", Select),
-];
-
-const STORAGE_NODE_ENDPOINTS: &[(&str, &str, RequiredAccess)] = &[
     ("GET", "/health", AnyUser),
     ("GET", "/metrics", Metrics),
-    ("GET", "/flags", Admin),
-    ("GET", "/openapi.json", Admin),
-    ("GET", "/cluster/status", Admin),
-    ("GET", "/cluster/members", Admin),
-    ("GET", "/cluster/slots", Admin),
-    ("GET", "/cluster/settings", Admin),
-    ("POST", "/cluster/settings", Admin),
-    ("POST", "/cluster/verify", Admin),
-    ("POST", "/cluster/prepare_stop", Admin),
-    ("GET", "/cluster/raft", Admin),
-    ("GET", "/cluster/in_sync", AnyUser),
-    ("GET", "/internal/digest", Admin),
     ("POST", "/internal/force_flush", Admin),
-    ("POST", "/internal/snapshot/list", Admin),
-    ("POST", "/internal/snapshot/prepare?name=a&backup_id=1", Admin),
-    ("POST", "/internal/snapshot/create?name=a", Admin),
-    ("POST", "/internal/snapshot/delete?name=a", Admin),
-    ("POST", "/internal/backup/begin", Admin),
-    ("POST", "/internal/backup/upload", Admin),
-    ("POST", "/internal/backup/commit", Admin),
-    ("POST", "/internal/backup/list", Admin),
-    ("POST", "/internal/backup/verify", Admin),
-    ("POST", "/internal/backup/delete", Admin),
-    ("POST", "/internal/backup/take-over", Admin),
-    ("POST", "/internal/backup/task", Admin),
-    ("POST", "/internal/force_merge", Admin),
-    ("GET", "/cluster/unknown", Admin),
+    ("GET", "/unknown", Admin),
+    ("POST", "/v1/traces/v1/traces", Insert),
+    ("POST", "//insert///opentelemetry/v1/traces", Insert),
+    ("GET", "/select/unknown", Select),
+    ("GET", "//jaeger//api/services", Select),
+    ("POST", "/select/jaeger/api/archive/1", Select),
 ];
 
 /// A client with its credentials and the permissions that they grant.
@@ -176,7 +60,7 @@ const TOKENS: [(&str, &str); 4] = [
     ("admin", "admin-token"),
 ];
 
-fn basic_auth(name: &str, password: &str) -> String {
+pub(crate) fn basic_auth(name: &str, password: &str) -> String {
     let pair = base64::engine::general_purpose::STANDARD.encode(format!("{name}:{password}"));
     format!("Basic {pair}")
 }
@@ -246,11 +130,11 @@ fn request_status(server: &Server, method: &str, path: &str, headers: &[(&str, &
     }
 }
 
-fn check_endpoints(server: &Server, endpoints: &[(&str, &str, RequiredAccess)]) {
+fn check_endpoints(server: &Server) {
     for caller in callers() {
         let header = caller.header.as_deref().map(|value| ("Authorization", value));
         let headers: Vec<_> = header.into_iter().collect();
-        for (method, path, required) in endpoints {
+        for (method, path, required) in ENDPOINTS {
             let status = request_status(server, method, path, &headers);
             let rejection = Some(status).filter(|status| [401, 403].contains(status));
             assert_eq!(
@@ -285,12 +169,12 @@ impl ConfigDir {
 }
 
 #[test]
-fn each_endpoint_of_a_single_node_requires_its_permission() {
+fn only_valid_credentials_with_the_permission_are_admitted() {
     let config_dir = ConfigDir::new();
     let server = ServerOptions::default()
         .flag(path_flag("auth.config", &config_dir.write_users("")))
         .start();
-    check_endpoints(&server, SINGLE_NODE_ENDPOINTS);
+    check_endpoints(&server);
     let log = server.log();
     assert!(!log.contains("sesame") && !log.contains("-token"), "{log}");
     let flags = server
@@ -298,16 +182,6 @@ fn each_endpoint_of_a_single_node_requires_its_permission() {
         .get("/flags")
         .1;
     assert!(!flags.contains("sesame") && flags.contains("auth.config"), "{flags}");
-}
-
-#[test]
-fn each_endpoint_of_a_storage_node_requires_its_permission() {
-    let config_dir = ConfigDir::new();
-    let server = ServerOptions::for_binary(ServerBinary::Storage)
-        .flag(path_flag("auth.config", &config_dir.write_users("")))
-        .flag(path_flag("cluster.secretFile", &config_dir.write("secret", "x")))
-        .start();
-    check_endpoints(&server, STORAGE_NODE_ENDPOINTS);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Lists all routes that a process serves, from its own log, for tests that must cover every route.
 
 use regex::Regex;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
 use tests::process::Server;
@@ -39,6 +40,24 @@ pub(crate) fn sockets(server: &Server) -> Vec<ServedSocket> {
         Some(ServedSocket { name, addr, routes })
     };
     log.lines().filter_map(parse_line).collect()
+}
+
+/// Returns the routes of a socket, with gRPC services expanded to their methods, and without the fallback routes for
+/// unknown paths.
+pub(crate) fn expanded_routes(socket: &ServedSocket) -> BTreeSet<String> {
+    let calls = [grpc_methods("vtselect/proto"), grpc_methods("common/proto/vt/v1")].concat();
+    let expand_route = |route: &String| {
+        let service = route.strip_suffix("{*rest}").filter(|service| service.contains('.'));
+        let is_in_service = |call: &&String| service.is_some_and(|service| call.starts_with(service));
+        let methods: Vec<String> = calls.iter().filter(is_in_service).cloned().collect();
+        if methods.is_empty() {
+            vec![route.clone()]
+        } else {
+            methods
+        }
+    };
+    let routes = socket.routes.iter().filter(|route| !route.contains("__private__axum"));
+    routes.flat_map(expand_route).collect()
 }
 
 /// Returns the paths of the gRPC methods defined by the proto files in a folder of the repository. A router only lists

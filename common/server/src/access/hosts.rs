@@ -100,7 +100,7 @@ impl AllowedHosts {
     /// Rejects a browser request for a host name that anyone could control.
     pub(super) fn check(&self, requirement: AccessRequirement, request: &Request) -> Result<(), AuthRejection> {
         let headers = request.headers();
-        // A page always posts with its origin. The HTTP client of iOS apps does not, but otherwise looks like a browser.
+        // A page always posts with its origin. Native apps do not, although their other headers may be a browser's.
         let is_allowed_sender = requirement == AccessRequirement::Permission(Permission::Insert)
             && (!headers.contains_key(ORIGIN) || request.extensions().get::<AllowedOrigin>().is_some());
         if is_allowed_sender || !is_browser(headers) {

@@ -7,7 +7,7 @@ mod probe;
 mod scopes;
 mod users;
 
-use crate::routes::{ALL_SOCKETS, LOG_ROUTES, ServedSocket, grpc_methods, sockets};
+use crate::routes::{ALL_SOCKETS, LOG_ROUTES, ServedSocket, expanded_routes, sockets};
 use corpus::{INCIDENT, TRACES, TenantProfile};
 use probe::{Probe, ProbeResponse};
 use regex::Regex;
@@ -89,24 +89,6 @@ fn load_probes(erasure_list: &str) -> Vec<Probe> {
     lines
         .map(|line| Probe::parse(&line.replace("$LIST", erasure_list)))
         .collect()
-}
-
-/// Returns the routes of a socket, with gRPC services expanded to their methods, and without the fallback routes for
-/// unknown paths.
-fn routes(socket: &ServedSocket) -> BTreeSet<String> {
-    let calls = [grpc_methods("vtselect/proto"), grpc_methods("common/proto/vt/v1")].concat();
-    let expand_route = |route: &String| {
-        let service = route.strip_suffix("{*rest}").filter(|service| service.contains('.'));
-        let is_in_service = |call: &&String| service.is_some_and(|service| call.starts_with(service));
-        let methods: Vec<String> = calls.iter().filter(is_in_service).cloned().collect();
-        if methods.is_empty() {
-            vec![route.clone()]
-        } else {
-            methods
-        }
-    };
-    let routes = socket.routes.iter().filter(|route| !route.contains("__private__axum"));
-    routes.flat_map(expand_route).collect()
 }
 
 /// Maps a request path to the route that serves it.
@@ -261,7 +243,7 @@ async fn check_sockets(
             failures: Vec::new(),
             running: Vec::new(),
         };
-        let mut unprobed_routes = routes(socket);
+        let mut unprobed_routes = expanded_routes(socket);
         let matcher = RouteMatcher::new(&unprobed_routes);
         // Only a socket that serves queries has running queries.
         let has_queries = unprobed_routes.contains("/select/logsql/tail");

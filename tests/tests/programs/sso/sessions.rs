@@ -1,13 +1,16 @@
 //! The ways in which a browser session ends, and that it stays ended.
 
 use super::{MockProvider, status_with_token, visit, wait_until};
+use crate::ended_access::{assert_ends, try_open_tail};
 use crate::path_flag;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use common_model::time::UnixNanos;
 use common_plan::query::scalar::format_rfc3339;
 use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::fs;
 use tests::process::{Server, ServerOptions};
+use tests::wait::eventually;
 use url::Url;
 
 const SESSION_PATH: &str = "/select/ui/session";
@@ -205,6 +208,20 @@ fn sessions_not_before_survives_a_restart() {
     sso.server.start_again();
     assert_eq!([sso.status(&cookie), sso.status(&local)], [401, 200]);
     sso.assert_can_login("ann");
+}
+
+#[test]
+fn a_stream_ends_when_its_token_expires() {
+    const TOLERATED_CLOCK_SKEW_SECS: u64 = 30;
+    let sso = SsoServer::start();
+    let tail = eventually(|| {
+        let expires_at = UnixNanos::now().0 / 1_000_000_000 + 2 - TOLERATED_CLOCK_SKEW_SECS;
+        let claims = json!({"iss": sso.provider.url, "aud": "vt", "sub": "ann", "exp": expires_at});
+        let header = json!({"alg": "ES256", "kid": "k-1"});
+        let token = sso.provider.sign_jwt(&URL_SAFE_NO_PAD, &header, &claims);
+        try_open_tail(&sso.server, "authorization", &format!("Bearer {token}"))
+    });
+    assert_ends(tail, "expiry");
 }
 
 #[test]
