@@ -67,6 +67,7 @@ async fn run(
     let tenants = config.tenants.tenants()?;
     node.service.set_tenants(tenants.clone());
     node.service.set_cors(config.insert.cors_policy());
+    node.service.access().share_revocations(node.view());
     let limiter = tenants.map(TenantLimiter::new);
     if let Some(limiter) = &limiter {
         tokio::spawn(share_rate_limits(limiter.clone(), node.view()));

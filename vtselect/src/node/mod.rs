@@ -66,6 +66,7 @@ async fn run(mut config: SelectNodeConfig, flags: EffectiveFlags, metrics: Metri
     let has_users = node.service.access().has_users();
     node.service
         .set_cors(config.select.cross_origin(has_users, &config.http_cors_origins));
+    node.service.access().share_revocations(node.view());
     let apis = query_apis(&config.select, source, Arc::new(pool), tenants.map(TenantLimiter::new))
         .with_prices()?
         .with_erasure(ErasureClient::Cluster(node.view()))

@@ -130,7 +130,8 @@ impl AuthGate {
 
     /// Returns the means to notice when an admitted request loses its access, or `None` if it needed no credentials.
     pub(crate) fn watch(&self, request: &Request, peer: Option<IpAddr>) -> Option<AccessWatch> {
-        let principal = request.extensions().get::<Principal>()?;
+        request.extensions().get::<UserName>()?;
+        let principal = request.extensions().get::<Principal>();
         let path = request.uri().path();
         Some(AccessWatch {
             users: self.users.clone()?,
@@ -138,7 +139,7 @@ impl AuthGate {
             route: TokenRoute::of_path(path),
             peer,
             requirement: self.permissions.for_path(path),
-            tenants: principal.requested_tenants.clone(),
+            tenants: principal.map(|principal| principal.requested_tenants.clone()),
         })
     }
 

@@ -25,7 +25,8 @@ pub(crate) struct AccessWatch {
     pub(super) route: TokenRoute,
     pub(super) peer: Option<IpAddr>,
     pub(super) requirement: AccessRequirement,
-    pub(super) tenants: Vec<TenantId>,
+    /// `None` if the user needed no grant.
+    pub(super) tenants: Option<Vec<TenantId>>,
 }
 
 impl AccessWatch {
@@ -51,16 +52,18 @@ impl AccessWatch {
         let users = self.users.load_full();
         let session = parse_cookie(&self.headers);
         let user = users.authenticate(&self.headers, self.route, session, self.peer).await;
-        let principal = Principal {
-            user: user.map_err(|failure| to_rejection(failure, false, &AuditContext::default()))?,
-            requested_tenants: self.tenants.clone(),
+        let user = user.map_err(|failure| to_rejection(failure, false, &AuditContext::default()))?;
+        let Some((permission, requested_tenants)) = self.requirement.permission().zip(self.tenants.clone()) else {
+            return Ok(());
         };
-        match self.requirement.permission() {
-            Some(permission) if !principal.has_permission(permission) => Err(AuthRejection::Forbidden(
-                "the user has lost the permission or the tenant".to_owned(),
-                None,
-            )),
-            _ => Ok(()),
+        let principal = Principal {
+            user,
+            requested_tenants,
+        };
+        if principal.has_permission(permission) {
+            return Ok(());
         }
+        let message = "the user has lost the permission or the tenant".to_owned();
+        Err(AuthRejection::Forbidden(message, None))
     }
 }

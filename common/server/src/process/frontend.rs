@@ -44,7 +44,6 @@ impl FrontendNode {
         if !has_storage {
             view.stop();
         }
-        service.access().share_revocations(view.clone());
         Ok(Self { service, view })
     }
 
