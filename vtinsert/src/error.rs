@@ -5,7 +5,7 @@ use common_base::config::{ByteSize, Period};
 use common_base::rpc_status::RequestRejection;
 use common_plan::contract::WriteError;
 use common_server::http::victoriatraces::UnsupportedOption;
-use common_server::tenancy::{LimitReached, TenantError};
+use common_server::tenancy::{LimitReached, NameBindingError, TenantError};
 use std::time::Duration;
 use tonic::Code;
 
@@ -70,6 +70,13 @@ impl From<UnsupportedOption> for InsertError {
 impl From<TenantError> for InsertError {
     fn from(error: TenantError) -> Self {
         Self::BadRequest(error.to_string())
+    }
+}
+
+/// The sender keeps its spans and retries, while the operator writes a tenants file.
+impl From<NameBindingError> for InsertError {
+    fn from(error: NameBindingError) -> Self {
+        Self::Write(WriteError::Unavailable(error.to_string()))
     }
 }
 

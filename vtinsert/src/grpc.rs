@@ -190,6 +190,7 @@ impl IngestGrpcHandler {
         };
         let received = ReceivedRequest {
             tenant,
+            name_claim: head.extensions.get().cloned(),
             sender,
             format,
             encoding,

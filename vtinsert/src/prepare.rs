@@ -19,6 +19,7 @@ use common_model::otlp::json::{self, ConvertedRequest, SkippedFields};
 use common_model::otlp::{decode, utf8_repair, view};
 use common_model::span::weight::WEIGHT_KEY;
 use common_model::time::UnixNanos;
+use common_server::tenancy::TenantNameClaim;
 use std::fmt::Display;
 use std::net::SocketAddr;
 
@@ -30,6 +31,7 @@ const MAX_INLINE_JSON_BYTES: usize = 64 << 10;
 /// A request whose body has been received but not yet decoded.
 pub(crate) struct ReceivedRequest {
     pub tenant: TenantId,
+    pub name_claim: Option<TenantNameClaim>,
     /// Address of the client, or of the proxy if there is one in front of this process.
     pub sender: Option<SocketAddr>,
     pub format: PayloadFormat,
@@ -339,6 +341,7 @@ mod tests {
     fn received(format: PayloadFormat, body: &'static [u8], admission: &AdmissionController) -> ReceivedRequest {
         ReceivedRequest {
             tenant: TenantId::default(),
+            name_claim: None,
             sender: None,
             format,
             encoding: ContentEncoding::Identity,

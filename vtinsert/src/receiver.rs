@@ -191,6 +191,7 @@ impl SpanReceiver {
         let body = body::read(body, sender, self.body_limits, &mut memory).await?;
         let received = ReceivedRequest {
             tenant,
+            name_claim: head.extensions.get().cloned(),
             sender,
             format,
             encoding,
@@ -210,6 +211,7 @@ impl SpanReceiver {
     ) -> Result<IngestReport, InsertError> {
         let tenant = received.tenant;
         let sender = received.sender;
+        let name_claim = received.name_claim.take();
         if let Some(quotas) = &self.quotas {
             quotas.check_write(tenant)?;
         }
@@ -259,6 +261,9 @@ impl SpanReceiver {
                 self.new_partitions.admit(tenant, &days, today, Instant::now())?;
             } else {
                 self.sink.ready_for_detached_events().await?;
+            }
+            if let Some(claim) = name_claim {
+                claim.bind().await?;
             }
             // Adaptive sampling must not take imported history for current traffic.
             let observer = self.observer.get().filter(|_| is_trace_request && !is_import);

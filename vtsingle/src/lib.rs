@@ -106,6 +106,7 @@ async fn run(
         .service
         .access()
         .share_revocations(Arc::new(StoredRevocations(metadata.clone())));
+    frontend.service.set_tenant_name_store(metadata.clone());
     let settings = SettingsApi::new(engine.clone(), metadata.clone(), addr);
     let snapshots = Arc::new(SnapshotManager::new(path, engine.clone(), None));
     let backups = BackupService::new(backups, path, engine.clone(), metadata.clone(), snapshots.clone())

@@ -99,6 +99,7 @@ pub use state::settings::{ClusterSettings, ExplicitFlags, ResolvedFlags, Settled
 pub use state::slowness::{MemberSlowness, NodeOperation, SLOW_REPORT_INTERVAL, SlownessChange, WriteBypass};
 pub use state::split_brain::SplitBrainBranch;
 pub use state::standalone::{DEFAULT_SLOT_COUNT, STANDALONE_NODE};
+pub use state::tenant_names::{BoundTenantNames, MAX_BOUND_NAMES};
 pub use state::tenants::{
     DailyUsage, DefaultRetention, QuotaAction, QuotaVerdict, TenantChange, TenantOverrides, TenantPolicy,
     TenantRetention, UsageByDay,

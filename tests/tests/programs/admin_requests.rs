@@ -68,6 +68,7 @@ const OPEN_NODE_RPCS: &[&str] = &[
     "Storage/MirroredHint",
     "Storage/ReportSlow",
     "Storage/Mark",
+    "Storage/BindName",
     "Storage/TakeDuty",
     "Storage/RevokeSessions",
     "Storage/Exchange",

@@ -46,6 +46,7 @@ mod silent_failures;
 mod sso;
 mod tenant_admin;
 mod tenant_list;
+mod tenant_names;
 mod tenants;
 mod tls;
 mod too_many_open_files;

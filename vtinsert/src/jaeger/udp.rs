@@ -142,6 +142,7 @@ impl JaegerUdpAgent {
         memory.grow_to(packet.len()).await?;
         let received = ReceivedRequest {
             tenant: TenantId::default(),
+            name_claim: None,
             sender: Some(sender),
             format: self.format,
             encoding: ContentEncoding::Identity,

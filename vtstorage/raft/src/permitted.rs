@@ -23,6 +23,8 @@ pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> 
         // A node has missed a write, and another node stores a hint for it.
         | ClusterCommand::MarkStale { .. }
         | ClusterCommand::RegisterHintHolder { .. }
+        // An insert node has received the first spans under a name.
+        | ClusterCommand::BindTenantName { .. }
         // A node fetches spans.
         | ClusterCommand::BeginTransfer { .. }
         | ClusterCommand::CompleteTransfer { .. }

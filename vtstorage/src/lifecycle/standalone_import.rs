@@ -42,6 +42,7 @@ impl BackgroundJob for StandaloneImportJob {
 impl StandaloneImportJob {
     async fn import(&self, local: &ClusterState, state: &ClusterState) -> Result<(), MetadataError> {
         let tenants_result = self.import_tenants(local, state).await;
+        self.import_tenant_names(local, state).await?;
         self.import_losses(local, state).await?;
         self.import_backup_owner(local, state).await?;
         self.import_revoked_sessions(local, state).await?;
@@ -66,6 +67,18 @@ impl StandaloneImportJob {
             }
         }
         let remove = |local: &mut ClusterState| local.tenants = Arc::default();
+        Ok(self.engine.edit_standalone_state(remove).await?)
+    }
+
+    async fn import_tenant_names(&self, local: &ClusterState, state: &ClusterState) -> Result<(), MetadataError> {
+        if local.tenant_names.is_empty() || state.level < FeatureLevel::ACCESS {
+            return Ok(());
+        }
+        for (tenant, name) in local.tenant_names.0.clone() {
+            let command = ClusterCommand::BindTenantName { tenant, name };
+            self.metadata.commit(command).await?;
+        }
+        let remove = |local: &mut ClusterState| local.tenant_names.0.clear();
         Ok(self.engine.edit_standalone_state(remove).await?)
     }
 
@@ -263,6 +276,10 @@ mod tests {
         }
         for command in [
             ClusterCommand::Tenant(TenantChange::Set { tenant, policy }),
+            ClusterCommand::BindTenantName {
+                tenant,
+                name: "shop".to_owned(),
+            },
             ClusterCommand::Downsampling(DownsamplingChange::Close { before: TODAY - 3 }),
             ClusterCommand::Tiering(TieringChange::SetFolder(folder)),
             submit(1),
@@ -294,6 +311,7 @@ mod tests {
             job.import(&local, &cluster.standalone_state()).await.unwrap();
             let state = cluster.standalone_state();
             assert_eq!(state.tenants.retention_days(tenant), Some(90));
+            assert_eq!(state.tenant_names.get(tenant).as_deref(), Some("shop"));
             assert_eq!(state.downsampling.closed_before(), TODAY - 3);
             assert_eq!(state.tiering.folder.as_ref().unwrap().store, state.cluster.to_string());
             let erasures = state.erasures.0.iter().map(|erasure| erasure.request.id);

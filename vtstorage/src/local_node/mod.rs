@@ -348,6 +348,10 @@ impl StorageNode for LocalNode {
             .map_err(|error| WriteError::Unavailable(error.to_string()))
     }
 
+    async fn tenant_name(&self, tenant: TenantId, proposed: Option<String>) -> Result<Option<String>, WriteError> {
+        self.cluster.tenant_name(tenant, proposed).await
+    }
+
     async fn exchange_notices(&self, notice: InsertNodeNotice) -> Result<Vec<InsertNodeNotice>, WriteError> {
         Ok(self.notices.exchange(notice))
     }

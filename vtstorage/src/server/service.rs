@@ -289,6 +289,13 @@ impl Storage for StorageService {
         revoked.map(|()| Response::new(Done {})).map_err(write_status)
     }
 
+    async fn bind_name(&self, request: Request<proto::TenantName>) -> Result<Response<proto::TenantName>, Status> {
+        let proto::TenantName { tenant, name } = request.into_inner();
+        let name = self.node.tenant_name(TenantId(tenant), name).await;
+        let name = name.map_err(write_status)?;
+        Ok(Response::new(proto::TenantName { tenant, name }))
+    }
+
     type ExchangeStream = BoxStream<'static, Result<proto::Notice, Status>>;
 
     /// Stores an insert node's notice, and returns those of the others.

@@ -50,6 +50,8 @@ impl ClusterCommand {
             Self::Erase(_) => false,
             // The same applies to a retention or a quota, and the tenant may store less by now.
             Self::Tenant(_) => false,
+            // The write that needed the name has failed, and its sender may be gone.
+            Self::BindTenantName { .. } => false,
             // These close, hide or delete data, and a node may have restarted the work that it reported as finished.
             Self::Downsampling(_) => false,
             // These delete data from disks or object storage, based on a safety check that would be long outdated.

@@ -220,6 +220,10 @@ fn apply_to_state(state: &mut ClusterState, command: &ClusterCommand) -> Result<
         ClusterCommand::RejoinBranch { branch, last_day } => rejoin_branch(state, branch, *last_day),
         ClusterCommand::Erase(change) => erasures::apply_change(state, change),
         ClusterCommand::Tenant(change) => retention::change_tenant(state, change),
+        ClusterCommand::BindTenantName { tenant, name } => Ok(event_if(
+            state.tenant_names.bind(*tenant, name),
+            ClusterEvent::TenantNameBound,
+        )),
         ClusterCommand::Downsampling(change) => downsampling::apply_change(state, change),
         ClusterCommand::Tiering(change) => tiering::apply_change(state, change),
         ClusterCommand::AcquireRemoteWriteLease(lease) => Ok(remote_write_lease::acquire(state, lease)),

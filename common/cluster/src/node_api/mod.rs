@@ -173,6 +173,14 @@ pub trait StorageNode: Send + Sync + 'static {
         Err(WriteError::Unavailable("this node does not record sessions".to_owned()))
     }
 
+    /// Returns the name that `tenant` is bound to, including all changes that were committed before the call. A
+    /// `proposed` name is first bound through Raft, unless the tenant already has one.
+    async fn tenant_name(&self, _tenant: TenantId, _proposed: Option<String>) -> Result<Option<String>, WriteError> {
+        Err(WriteError::Unavailable(
+            "this node does not record tenant names".to_owned(),
+        ))
+    }
+
     /// Stores a notice until its sender replaces it, or for an hour, and returns the notices of the other senders
     /// on the same topic. Earlier releases return those of all topics.
     async fn exchange_notices(&self, _: InsertNodeNotice) -> Result<Vec<InsertNodeNotice>, WriteError> {

@@ -8,7 +8,7 @@ use crate::{
     VerificationChange,
 };
 use common_model::date::Date;
-use common_model::ids::Epoch;
+use common_model::ids::{Epoch, TenantId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -283,6 +283,8 @@ pub enum ClusterCommand {
     RecordLosses(LossRegistry),
     /// Merges these revocations into [`crate::ClusterState::revoked_sessions`].
     RevokeSessions(SessionRevocations),
+    /// Adds the name to [`crate::ClusterState::tenant_names`], unless the tenant already has one.
+    BindTenantName { tenant: TenantId, name: String },
 }
 
 impl ClusterCommand {
@@ -314,6 +316,7 @@ impl ClusterCommand {
             Self::ReleaseRestoreHold => FeatureLevel::SAFE_RESTORES,
             Self::Erase(_) => FeatureLevel::ERASURE,
             Self::Tenant(_) => FeatureLevel::TENANTS,
+            Self::BindTenantName { .. } => FeatureLevel::ACCESS,
             Self::ReopenFinalPartitions(_) => FeatureLevel::SAFE_RESTORES,
             Self::Downsampling(DownsamplingChange::Adopt(imported)) if !imported.reopened.is_empty() => {
                 FeatureLevel::SAFE_RESTORES

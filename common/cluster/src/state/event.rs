@@ -115,6 +115,8 @@ pub enum ClusterEvent {
     ErasuresChanged,
     /// A tenant's retention, quota or visible days changed.
     TenantsChanged,
+    /// A tenant has received its first spans under a name.
+    TenantNameBound,
     /// The retention rules changed, or a partition advanced toward being read-only, downsampled or final.
     #[serde(rename = "KeepingChanged")]
     DownsamplingChanged,

@@ -41,7 +41,7 @@ impl FeatureLevel {
     /// Copies of lost spans are fetched before the loss is accepted. The state records losses, evictions and requests to
     /// reclaim space.
     pub const DURABILITY: Self = Self(14);
-    /// The state records ended sessions.
+    /// The state records ended sessions and the names of tenants.
     pub const ACCESS: Self = Self(15);
     /// The highest level that this binary supports.
     pub const NEWEST: Self = Self::ACCESS;

@@ -25,6 +25,7 @@ pub(super) mod settings;
 pub(super) mod slowness;
 pub(super) mod split_brain;
 pub(super) mod standalone;
+pub(super) mod tenant_names;
 pub(super) mod tenants;
 pub(super) mod tiering;
 pub(super) mod transfer;
@@ -45,6 +46,7 @@ use revocations::SessionRevocations;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use tenant_names::BoundTenantNames;
 use tenants::{DefaultRetention, TenantOverrides};
 use tiering::TieringState;
 use trash::TrashState;
@@ -222,6 +224,8 @@ pub struct ClusterState {
     /// The tenants that have their own retention or quota.
     #[serde(default)]
     pub tenants: Arc<TenantOverrides>,
+    #[serde(default, skip_serializing_if = "BoundTenantNames::is_empty")]
+    pub tenant_names: BoundTenantNames,
     /// Read-only and downsampled partitions. Insert and select nodes only see which partitions are read-only.
     #[serde(default)]
     #[serde(rename = "keeping")]
@@ -271,6 +275,7 @@ impl ClusterState {
             members_key: None,
             erasures: Arc::default(),
             tenants: Arc::default(),
+            tenant_names: BoundTenantNames::default(),
             downsampling: Arc::default(),
             tiering: Arc::default(),
             readers: ReaderAssignment::default(),

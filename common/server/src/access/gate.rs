@@ -13,7 +13,7 @@ use super::user::{AuthUser, Principal, UserName};
 use super::users::{AuthFailure, UserRegistry};
 use super::watch::AccessWatch;
 use crate::audit::AuditContext;
-use crate::tenancy::{self, TenantRegistry};
+use crate::tenancy::{self, TenantNameBinder, TenantRegistry};
 use axum::extract::Request;
 use axum::http::header::WWW_AUTHENTICATE;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
@@ -34,6 +34,8 @@ pub struct AuthGate {
     tenants: Option<HotReloaded<TenantRegistry>>,
     /// The host names that browsers may use, if they are restricted.
     allowed_hosts: Option<Arc<AllowedHosts>>,
+    /// `None` in a process that neither receives nor queries spans for clients.
+    name_binder: Option<Arc<TenantNameBinder>>,
 }
 
 /// The tenants and the user of an admitted request.
@@ -53,6 +55,7 @@ impl AuthGate {
             permissions,
             users,
             tenants,
+            name_binder: None,
             allowed_hosts: None,
         }
     }
@@ -65,6 +68,10 @@ impl AuthGate {
     /// Returns the access that the paths of the listener require.
     pub(crate) fn permissions(&self) -> &RoutePermissions {
         &self.permissions
+    }
+
+    pub(crate) fn with_name_binder(self, name_binder: Option<Arc<TenantNameBinder>>) -> Self {
+        Self { name_binder, ..self }
     }
 
     /// Authenticates and authorizes `request`, and records its user and tenant in it. `peer` is the remote address of
@@ -199,7 +206,10 @@ impl AuthGate {
             audit.set_user(&user.name);
             audit.set_user_id(user.subject());
         }
-        let scope = self.authorize(requirement, uri, headers, user.as_deref(), audit)?;
+        let mut scope = self.authorize(requirement, uri, headers, user.as_deref(), audit)?;
+        if let Some(binder) = &self.name_binder {
+            scope.check_name(requirement, headers, binder).await?;
+        }
         Ok(AdmittedRequest { scope, user })
     }
 

@@ -4,18 +4,22 @@ use super::MCP_TEMPO_PATH;
 use super::permissions::{AccessRequirement, Permission};
 use super::rejection::AuthRejection;
 use crate::tenancy::{
-    AmbiguousName, IgnoredTenantList, MemberSelection, QueryScope, ScopeError, TenantList, TenantRegistry,
-    parse_tenant_list,
+    AmbiguousName, IgnoredTenantName, MemberSelection, QueryScope, ScopeError, TenantList, TenantNameBinder,
+    TenantNameClaim, TenantRegistry, parse_tenant_list, tenant_from_headers, tenant_name,
 };
 use axum::http::{Extensions, HeaderMap, Uri};
 use common_model::ids::TenantId;
+use std::sync::Arc;
 
 /// The tenants and members of a request.
 #[derive(Default)]
 pub(super) struct RequestedScope {
     pub(super) tenants: Vec<TenantId>,
     members: MemberSelection,
-    has_ignored_list: bool,
+    /// The tenant name of the request, if there is no tenants file to resolve it.
+    unresolved_name: Option<String>,
+    is_name_ignored: bool,
+    name_claim: Option<TenantNameClaim>,
 }
 
 impl RequestedScope {
@@ -27,12 +31,14 @@ impl RequestedScope {
         known: Option<&TenantRegistry>,
     ) -> Result<Self, AuthRejection> {
         let mut scope = Self::default();
+        if known.is_none() {
+            scope.unresolved_name = tenant_name(headers).map_err(AuthRejection::invalid)?.map(str::to_owned);
+        }
         if requirement == AccessRequirement::Permission(Permission::Insert) {
             return Ok(scope);
         }
         match parse_tenant_list(headers, known, ambiguous_name_at(uri.path())).map_err(AuthRejection::invalid)? {
             TenantList::Absent => {}
-            TenantList::Ignored => scope.has_ignored_list = true,
             TenantList::Tenants(tenants) => scope.tenants = tenants,
         }
         if requirement == AccessRequirement::MultiTenantSelect {
@@ -44,10 +50,38 @@ impl RequestedScope {
         Ok(scope)
     }
 
+    /// Refuses a name if the tenant is bound to another one. The user must be authorized for the tenant.
+    pub(super) async fn check_name(
+        &mut self,
+        requirement: AccessRequirement,
+        headers: &HeaderMap,
+        binder: &Arc<TenantNameBinder>,
+    ) -> Result<(), AuthRejection> {
+        let Some(name) = &self.unresolved_name else {
+            return Ok(());
+        };
+        // A name is never combined with a list of ids.
+        let tenant = match self.tenants.first() {
+            Some(tenant) => *tenant,
+            None => tenant_from_headers(headers).map_err(AuthRejection::invalid)?,
+        };
+        if requirement == AccessRequirement::Permission(Permission::Insert) {
+            // Exporters drop their spans on 400. On 503 they keep them, while the operator writes a tenants file.
+            let claim = binder.check_sender(tenant, name);
+            self.name_claim = claim.map_err(|error| AuthRejection::Busy(error.to_string()))?;
+        } else {
+            self.is_name_ignored = !binder.check_query(tenant, name).await.map_err(AuthRejection::invalid)?;
+        }
+        Ok(())
+    }
+
     /// Passes the scope to the handler. The user must be authorized for all its tenants.
     pub(super) fn add_to(&self, extensions: &mut Extensions) {
-        if self.has_ignored_list {
-            extensions.insert(IgnoredTenantList);
+        if self.is_name_ignored {
+            extensions.insert(IgnoredTenantName);
+        }
+        if let Some(claim) = &self.name_claim {
+            extensions.insert(claim.clone());
         }
         if self.members != MemberSelection::Local {
             extensions.insert(QueryScope {

@@ -3,7 +3,7 @@
 use super::{ServerProcess, SetupError};
 use crate::access::AdminRequestGuard;
 use crate::http::{HttpConfig, ServerLifecycle, ServerPhase};
-use crate::rpc::{RemoteClusterView, SecretConfig, StorageNodesConfig};
+use crate::rpc::{ClusterTenantNames, RemoteClusterView, SecretConfig, StorageNodesConfig};
 use common_base::config::EffectiveFlags;
 use common_base::telemetry::MetricsRegistry;
 use std::sync::Arc;
@@ -44,6 +44,7 @@ impl FrontendNode {
         if !has_storage {
             view.stop();
         }
+        service.set_tenant_name_store(Arc::new(ClusterTenantNames::new(view.clone())));
         Ok(Self { service, view })
     }
 

@@ -8,7 +8,7 @@ use crate::http::{
     OPERATIONAL_REQUIRED_PERMISSIONS, OperationalState, PathPrefix, ServerGroup, ServerLifecycle, ServerPhase,
     audit_admin_requests, guard_admin_requests, health_router, openapi_router, operational_router,
 };
-use crate::tenancy::TenantRegistry;
+use crate::tenancy::{TenantNameBinder, TenantNameStore, TenantRegistry};
 use axum::Router;
 use common_base::config::EffectiveFlags;
 use common_base::reload::HotReloaded;
@@ -34,6 +34,7 @@ pub struct ServerProcess {
     admin_guard: Option<Arc<AdminRequestGuard>>,
     allowed_hosts: Arc<AllowedHosts>,
     tenants: Option<HotReloaded<TenantRegistry>>,
+    name_binder: Option<Arc<TenantNameBinder>>,
     cors: CorsPolicy,
     home: Option<&'static str>,
     /// Describes the routes of the main listener, except the operational endpoints.
@@ -68,6 +69,7 @@ impl ServerProcess {
             admin_guard: None,
             allowed_hosts: Arc::new(AllowedHosts::load(&config.access.http_host_names)),
             tenants: None,
+            name_binder: None,
             cors: CorsPolicy::default(),
             home: None,
             openapi: OpenApi::default(),
@@ -90,6 +92,12 @@ impl ServerProcess {
     /// Lets requests refer to tenants by the names in `tenants`, if given.
     pub fn set_tenants(&mut self, tenants: Option<HotReloaded<TenantRegistry>>) {
         self.tenants = tenants;
+    }
+
+    /// Keeps the tenant names that no file defines apart, by recording them in `store`. Must be called before any
+    /// listener is served.
+    pub fn set_tenant_name_store(&mut self, store: Arc<dyn TenantNameStore>) {
+        self.name_binder = Some(TenantNameBinder::new(store));
     }
 
     /// Accepts the admin requests that `admin_guard` admits. Until this is called, admin requests are accepted only
@@ -208,7 +216,7 @@ impl ServerProcess {
         // With TLS, browsers verify the host name.
         let allowed_hosts = (!is_tls).then(|| self.allowed_hosts.clone());
         HttpApp::new(routes, prefix)
-            .with_auth(gate.with_allowed_hosts(allowed_hosts))
+            .with_auth(gate.with_allowed_hosts(allowed_hosts).with_name_binder(self.name_binder.clone()))
             .with_audit_log(self.audit.clone())
             .with_cors(self.cors.clone())
     }

@@ -28,6 +28,7 @@ mod secrets;
 mod state;
 pub mod status;
 mod tenant_messages;
+mod tenant_names;
 #[cfg(test)]
 mod tests;
 mod view;
@@ -46,6 +47,7 @@ pub use rejections::{REJECTION_REPORT_INTERVAL, RejectionReport, ServiceRejectio
 pub use secrets::SharedSecret;
 pub use state::{StateFrameError, lease_from_proto, lease_to_proto, state_frame, state_from_frame};
 pub use tenant_messages::tenant_usage_to_proto;
+pub(crate) use tenant_names::ClusterTenantNames;
 pub use view::RemoteClusterView;
 
 /// Maximum size of a gRPC message.

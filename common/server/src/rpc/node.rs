@@ -329,6 +329,14 @@ impl StorageNode for StorageNodeClient {
         to_unit_result(self.client.clone().revoke_sessions(request).await)
     }
 
+    async fn tenant_name(&self, tenant: TenantId, proposed: Option<String>) -> Result<Option<String>, WriteError> {
+        let request = proto::TenantName {
+            tenant: tenant.0,
+            name: proposed,
+        };
+        Ok(to_write_result(self.client.clone().bind_name(request).await)?.name)
+    }
+
     async fn exchange_notices(&self, notice: InsertNodeNotice) -> Result<Vec<InsertNodeNotice>, WriteError> {
         let others = to_write_result(self.client.clone().exchange(proto::Notice::from(notice)).await)?;
         let others = others.map_ok(InsertNodeNotice::from);

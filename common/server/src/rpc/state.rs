@@ -4,12 +4,12 @@ use super::messages::{id_from_bytes, id_to_bytes};
 use super::proto::{self, StateFrame};
 use super::tenant_messages::{tenants_from_proto, tenants_to_proto};
 use common_cluster::{
-    ClusterId, ClusterMember, ClusterSettings, ClusterState, DownsamplingState, FeatureLevel, Incarnation,
-    MemberSlowness, MemberState, NodeId, NodeOperation, Placement, PlacementEntry, ReaderAssignment, RebalancingState,
-    RemoteWriteLease, StaleMarker, TieringState, WriteBypass,
+    BoundTenantNames, ClusterId, ClusterMember, ClusterSettings, ClusterState, DownsamplingState, FeatureLevel,
+    Incarnation, MemberSlowness, MemberState, NodeId, NodeOperation, Placement, PlacementEntry, ReaderAssignment,
+    RebalancingState, RemoteWriteLease, StaleMarker, TieringState, WriteBypass,
 };
 use common_model::date::Date;
-use common_model::ids::Epoch;
+use common_model::ids::{Epoch, TenantId};
 use std::sync::Arc;
 use tonic::Status;
 
@@ -82,6 +82,7 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         losses: _,
         revoked_sessions,
         tenants,
+        tenant_names,
         downsampling,
         tiering: bucket,
         readers,
@@ -114,6 +115,11 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         duty: Some(lease_to_proto(*lease)),
         level: if *level > FeatureLevel::FIRST { level.0 } else { 0 },
         tenants: tenants_to_proto(tenants),
+        tenant_names: tenant_names
+            .0
+            .iter()
+            .map(|(tenant, name)| (tenant.0, name.clone()))
+            .collect(),
         closed_before: downsampling.first_accepted_day().0,
         // Correcting a clock may have lowered `read_before` since the loss.
         bucket_only_before: bucket.bucket_only_before.min(bucket.read_before).0,
@@ -182,6 +188,7 @@ fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFra
         .into_iter()
         .map(member_from_proto)
         .collect::<Result<Vec<_>, _>>()?;
+    let tenant_names = state.tenant_names.into_iter();
     Ok(ClusterState {
         cluster: ClusterId(id_from_bytes(&state.cluster).ok_or(StateFrameError::InvalidClusterId)?),
         version: state.version,
@@ -214,6 +221,7 @@ fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFra
         losses: Default::default(),
         revoked_sessions: Arc::new(state.revoked_sessions.unwrap_or_default().into()),
         tenants: tenants_from_proto(&state.tenants).into(),
+        tenant_names: BoundTenantNames(tenant_names.map(|(tenant, name)| (TenantId(tenant), name)).collect()),
         tiering: TieringState {
             bucket_only_before: Date(state.bucket_only_before),
             ..TieringState::default()

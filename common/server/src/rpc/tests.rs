@@ -307,6 +307,7 @@ prop_compose! {
             sealed: Epoch(oldest_day / 2),
             today: (oldest_day % 2 == 1).then_some(Date(oldest_day)),
             placed_at: u64::from(oldest_day) + 1,
+            tenant_names: common_cluster::BoundTenantNames([(TenantId(version), "shop".to_owned())].into()),
             remote_write_lease: RemoteWriteLease { holder: u64::MAX, beat: oldest_day.into(), until: 7 },
             ..ClusterState::new(
                 ClusterId(cluster),

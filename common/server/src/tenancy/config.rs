@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 #[derive(Args, Clone, Debug, Default)]
 pub struct TenantConfig {
     /// TOML file with tenant names and limits. Clients can then select a tenant by name in the header X-Scope-OrgID or
-    /// x-tenant. Without the file, tenants have only numeric ids, sent in the headers AccountID and ProjectID. The file
-    /// is reloaded when it changes
+    /// x-tenant. Without the file, the headers AccountID and ProjectID select a tenant, which refuses all names but the
+    /// first that has sent spans to it. The file is reloaded when it changes
     #[arg(long = "tenant.config", value_name = "FILE")]
     pub tenant_config: Option<PathBuf>,
 }

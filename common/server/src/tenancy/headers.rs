@@ -19,6 +19,9 @@ pub const TENANT_HEADERS: [&str; 4] = [ACCOUNT_HEADER, PROJECT_HEADER, NAME_HEAD
 /// Each tenant multiplies the plans of a query. The tenants file bounds the number of names.
 const MAX_LISTED_IDS: usize = 100;
 
+/// Maximum length of a name that no tenants file defines. Tempo allows 150 bytes.
+const MAX_NAME_BYTES: usize = 256;
+
 /// The reason why the tenant of a request cannot be determined.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TenantError {
@@ -26,6 +29,8 @@ pub enum TenantError {
     NotANumber(&'static str),
     #[error("header {0} names an unknown tenant")]
     UnknownName(&'static str),
+    #[error("a tenant name must be UTF-8, and have at most {MAX_NAME_BYTES} bytes")]
+    InvalidName,
     #[error("the headers name different tenants")]
     Conflicting,
     #[error("a request may list at most {MAX_LISTED_IDS} tenants by id")]
@@ -34,16 +39,15 @@ pub enum TenantError {
     UnequalLists,
 }
 
-/// A request extension: the request lists several tenants, but reads only one. Its response must say so.
+/// A request extension: the request has a tenant name that neither selects its tenant nor is bound to it. Its response
+/// must say so.
 #[derive(Clone, Copy, Debug)]
-pub struct IgnoredTenantList;
+pub struct IgnoredTenantName;
 
 /// The meaning of a header such as `X-Scope-OrgID: a|b` or `AccountID: 1|2`.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) enum TenantList {
     Absent,
-    /// The list has names, but there is no tenants file.
-    Ignored,
     /// Distinct, in the order of the header.
     Tenants(Vec<TenantId>),
 }
@@ -132,9 +136,9 @@ fn parse_name_list(
     let Some((list, label)) = candidates.find_map(|(header, label)| Some((find_list(headers, header)?, label))) else {
         return Ok(TenantList::Absent);
     };
-    // Without a file, names are ignored, so clients that were set up for Tempo keep working.
+    // Without a file, the list counts as one name.
     let Some(tenants) = tenants else {
-        return Ok(TenantList::Ignored);
+        return Ok(TenantList::Absent);
     };
     if ambiguous == AmbiguousName::IsTenant && tenants.by_name(list.trim()).is_some() {
         return Ok(TenantList::Absent);
@@ -153,7 +157,7 @@ pub fn tenant_from_headers(headers: &HeaderMap) -> Result<TenantId, TenantError>
 }
 
 /// Returns the tenant that the headers select, by number or by a name in `tenants`; `None` if they select none. Without
-/// `tenants`, names are ignored.
+/// `tenants`, names select nothing.
 ///
 /// # Errors
 /// If a number is invalid, a name is unknown, or the headers conflict.
@@ -180,6 +184,25 @@ pub fn resolve_tenant(headers: &HeaderMap, tenants: Option<&TenantRegistry>) -> 
         resolved = Some(tenant);
     }
     Ok(resolved)
+}
+
+/// Returns the tenant name in the headers, without resolving it.
+///
+/// # Errors
+/// If the name is invalid, or there are different ones.
+pub(crate) fn tenant_name(headers: &HeaderMap) -> Result<Option<&str>, TenantError> {
+    let values = NAME_HEADERS.iter().flat_map(|header| headers.get_all(*header));
+    let mut names = values
+        .map(|value| value.as_bytes().trim_ascii())
+        .filter(|name| !name.is_empty());
+    let Some(name) = names.next() else { return Ok(None) };
+    if names.any(|other| other != name) {
+        return Err(TenantError::Conflicting);
+    }
+    match std::str::from_utf8(name) {
+        Ok(name) if name.len() <= MAX_NAME_BYTES => Ok(Some(name)),
+        _ => Err(TenantError::InvalidName),
+    }
 }
 
 fn parse_numeric_headers(headers: &HeaderMap) -> Result<Option<TenantId>, TenantError> {
@@ -304,7 +327,7 @@ mod tests {
     fn each_header_lists_only_its_own_part_of_an_id() {
         let tenants: TenantRegistry = "[[tenant]]\nid = \"1:0\"\nnames = [\"a\"]".parse().unwrap();
         let as_names = headers(&[("x-scope-orgid", "1:0|2:0")]);
-        assert_eq!(parse_list(&as_names, None), Ok(TenantList::Ignored));
+        assert_eq!(parse_list(&as_names, None), Ok(TenantList::Absent));
         let unknown = TenantError::UnknownName("X-Scope-OrgID");
         assert_eq!(parse_list(&as_names, Some(&tenants)), Err(unknown));
 
@@ -337,7 +360,16 @@ mod tests {
     }
 
     #[test]
-    fn names_are_ignored_without_a_file() {
+    fn without_a_file_a_request_has_one_name_that_selects_nothing() {
+        let shop = headers(&[("x-scope-orgid", "shop"), ("x-tenant", " shop"), ("x-tenant", "")]);
+        assert_eq!(tenant_name(&shop), Ok(Some("shop")));
         assert_eq!(resolve_tenant(&headers(&[("x-scope-orgid", "shop")]), None), Ok(None));
+        let different = headers(&[("x-scope-orgid", "shop"), ("x-tenant", "payroll")]);
+        assert_eq!(tenant_name(&different), Err(TenantError::Conflicting));
+        for invalid in [&b"m\xfcnchen"[..], &[b'a'; MAX_NAME_BYTES + 1]] {
+            let value = HeaderValue::from_bytes(invalid).unwrap();
+            let headers = HeaderMap::from_iter([(HeaderName::from_static("x-tenant"), value)]);
+            assert_eq!(tenant_name(&headers), Err(TenantError::InvalidName));
+        }
     }
 }

@@ -218,7 +218,7 @@ fn without_users_and_names_a_list_is_applied_or_reported() {
         check.expect_hidden_data(&ids, probe).await;
         for user in [list("a|b"), list("1|2"), list("1:0|2:0"), confined.clone()] {
             let response = check.send_as(&user, probe).await;
-            if response.status != 200 || !String::from_utf8_lossy(&response.bytes).contains("tenants is ignored") {
+            if response.status != 200 || !String::from_utf8_lossy(&response.bytes).contains("tenant name is ignored") {
                 check.record_failure(probe, &format!("{user:?} gets no warning"), &response);
             }
         }

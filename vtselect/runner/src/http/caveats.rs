@@ -7,7 +7,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::Response;
 use common_plan::contract::{CaveatReason, QueryCaveats};
-use common_server::tenancy::IgnoredTenantList;
+use common_server::tenancy::IgnoredTenantName;
 use std::cell::RefCell;
 
 const CAVEATS_HEADER: HeaderName = HeaderName::from_static("x-query-caveats");
@@ -19,8 +19,8 @@ const QUERY_WARNING_HEADER: HeaderName = HeaderName::from_static("x-query-warnin
 
 const TRUE: HeaderValue = HeaderValue::from_static("true");
 
-const IGNORED_TENANTS_WARNING: &str = "the list of tenants is ignored, and only one tenant is read: names need \
-    --tenant.config, and ids belong in AccountID and ProjectID, as in AccountID: 1|2";
+const IGNORED_NAME_WARNING: &str = "the tenant name is ignored, because no spans were sent under a name: names and \
+    lists of them need --tenant.config, and ids belong in AccountID and ProjectID, as in AccountID: 1|2";
 
 /// Proxies reject responses with large headers.
 const MAX_HEADER_BYTES: usize = 1_000;
@@ -53,9 +53,9 @@ pub fn request_caveats() -> QueryCaveats {
 /// Middleware that sets the headers. A gRPC client sees them as metadata.
 pub async fn add_caveat_headers(request: Request, next: Next) -> Response {
     let handle = async {
-        if request.extensions().get::<IgnoredTenantList>().is_some() {
+        if request.extensions().get::<IgnoredTenantName>().is_some() {
             let caveats = QueryCaveats::default();
-            caveats.add(CaveatReason::NoEffect, IGNORED_TENANTS_WARNING);
+            caveats.add(CaveatReason::NoEffect, IGNORED_NAME_WARNING);
             track_caveats(&caveats);
         }
         let (mut response, misspellings) = watch_params(next.run(request)).await;

@@ -26,6 +26,7 @@ use common_cluster::{
     replication_status,
 };
 use common_model::date::Date;
+use common_model::ids::TenantId;
 use common_plan::contract::WriteError;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -270,6 +271,20 @@ impl ClusterNode {
         };
         let behind = || WriteError::Unavailable("this node has not caught up with the cluster state".to_owned());
         state.map(|state| state.remote_write_lease).ok_or_else(behind)
+    }
+
+    /// Implements [`common_cluster::StorageNode::tenant_name`].
+    ///
+    /// # Errors
+    /// [`WriteError::Unavailable`] if the outcome is unknown.
+    pub async fn tenant_name(&self, tenant: TenantId, proposed: Option<String>) -> Result<Option<String>, WriteError> {
+        let unavailable = |error: ProposeError| WriteError::Unavailable(error.to_string());
+        if let Some(name) = proposed {
+            let command = ClusterCommand::BindTenantName { tenant, name };
+            self.propose(command).await.map_err(unavailable)?;
+        }
+        let state = self.newest_state().await.map_err(unavailable)?;
+        Ok(state.tenant_names.get(tenant))
     }
 
     /// True if this node's query results are complete: it is not stale and holds a read lease.

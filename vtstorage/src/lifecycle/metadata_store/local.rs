@@ -6,6 +6,7 @@ use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_plan::contract::WriteError;
+use common_server::tenancy::TenantNameStore;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -95,5 +96,22 @@ impl MetadataStore for LocalMetadataStore {
 
     async fn sync_from_replicas(&self, _: RangeInclusive<Date>, _: &SlotSet) -> Result<(), WriteError> {
         Ok(())
+    }
+}
+
+#[boxed_async]
+impl TenantNameStore for LocalMetadataStore {
+    fn cached_name(&self, tenant: TenantId) -> Option<String> {
+        self.engine.standalone_state().tenant_names.get(tenant)
+    }
+
+    async fn newest_name(&self, tenant: TenantId) -> Option<String> {
+        self.cached_name(tenant)
+    }
+
+    async fn bind(&self, tenant: TenantId, name: &str) -> Result<Option<String>, WriteError> {
+        let name = name.to_owned();
+        self.propose(ClusterCommand::BindTenantName { tenant, name }).await?;
+        Ok(self.cached_name(tenant))
     }
 }

@@ -5,7 +5,8 @@ use super::retention::UNLIMITED_RETENTION;
 use crate::store::disk::rocks::RocksStore;
 use crate::store::disk::{families, keys};
 use common_cluster::{
-    BackupOwner, ClusterState, DownsamplingState, ErasureRegistry, FlagSetting, LossRegistry, SessionRevocations,
+    BackupOwner, BoundTenantNames, ClusterState, DownsamplingState, ErasureRegistry, FlagSetting, LossRegistry,
+SessionRevocations,
     TenantOverrides, TieringState, TrashState,
 };
 use common_model::date::Date;
@@ -38,6 +39,8 @@ pub(super) struct LifecycleRecord {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) restore_hold: bool,
     pub(super) tenants: Arc<TenantOverrides>,
+    #[serde(default, skip_serializing_if = "BoundTenantNames::is_empty")]
+    pub(super) tenant_names: BoundTenantNames,
     pub(super) erasures: Arc<ErasureRegistry>,
     pub(super) downsampling: Arc<DownsamplingState>,
     pub(super) tiering: Arc<TieringState>,
@@ -79,6 +82,7 @@ impl LifecycleRecord {
             trash: state.trash.clone(),
             restore_hold: state.restore_hold,
             tenants: state.tenants.clone(),
+            tenant_names: state.tenant_names.clone(),
             erasures: state.erasures.clone(),
             downsampling: state.downsampling.clone(),
             tiering: state.tiering.clone(),
@@ -98,6 +102,7 @@ impl LifecycleRecord {
             trash: self.trash,
             restore_hold: self.restore_hold,
             tenants: self.tenants,
+            tenant_names: self.tenant_names,
             erasures: self.erasures,
             downsampling: self.downsampling,
             tiering: self.tiering,
@@ -120,6 +125,7 @@ impl LifecycleRecord {
     /// True if a cluster member still needs the record.
     pub(super) fn has_state_to_import(&self) -> bool {
         !self.tenants.is_empty()
+            || !self.tenant_names.is_empty()
             || !self.erasures.is_empty()
             || *self.downsampling != DownsamplingState::default()
             || self.tiering.folder.is_some()
