@@ -10,14 +10,16 @@ use common_model::span::SERVICE_NAME;
 use metrics::{Counter, counter, describe_counter};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// Command-line flags for masking.
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Masking")]
 pub struct MaskConfig {
-    /// TOML file with rules that mask, hash or drop secrets and personal data before spans are stored. The line builtin
-    /// = "all" masks card numbers, email addresses, bearer tokens, private keys, passwords, and values whose names
-    /// refer to credentials. The file is reloaded when it changes
+    /// TOML file with rules that mask, hash or drop secrets and personal data before spans are stored. Credentials in
+    /// headers, URLs and connection strings are always masked, unless the file has the line builtin = "none". The line
+    /// builtin = "all" also masks card numbers, email addresses, and secrets in all other values. The file is reloaded
+    /// when it changes
     #[arg(long = "mask.config", value_name = "FILE")]
     pub mask_config: Option<PathBuf>,
     /// File with the secret key for hashing rules: a string of at least 16 characters, the same on all insert nodes.
@@ -42,13 +44,31 @@ impl MaskConfig {
                 ));
             }
         };
-        describe_counter!(
-            "vt_masked_total",
-            "Values and substrings in stored spans that a rule of --mask.config has masked, hashed or dropped"
-        );
         let files = [file.clone()].into_iter().chain(key.clone()).collect();
         let masker = HotReloaded::watch("masks", files, move || SpanMasker::load(&file, key.as_deref()));
         masker.map(Some).map_err(io::Error::other)
+    }
+}
+
+/// Where the masking rules come from.
+pub(crate) enum MaskerSource {
+    File(HotReloaded<SpanMasker>),
+    Default(Arc<SpanMasker>),
+}
+
+impl MaskerSource {
+    pub(crate) fn new(file: Option<HotReloaded<SpanMasker>>) -> Self {
+        match file {
+            Some(file) => Self::File(file),
+            None => Self::Default(Arc::new(SpanMasker::new(MaskRules::default()))),
+        }
+    }
+
+    pub(crate) fn current(&self) -> Arc<SpanMasker> {
+        match self {
+            Self::File(file) => file.load_full(),
+            Self::Default(masker) => masker.clone(),
+        }
     }
 }
 
@@ -69,15 +89,26 @@ impl SpanMasker {
         let rules = MaskRules::read(file, key.map(MaskHashKey::read).transpose()?)?;
         let names: Vec<&str> = rules.list().iter().map(|rule| rule.name.as_str()).collect();
         tracing::info!(rules = names.join(", "), "masking spans");
+        for warning in rules.warnings() {
+            tracing::warn!("masking {warning}");
+        }
+        Ok(Self::new(rules))
+    }
+
+    pub(crate) fn new(rules: MaskRules) -> Self {
+        describe_counter!(
+            "vt_masked_total",
+            "Values and substrings in stored spans that a masking rule has masked, hashed or dropped"
+        );
         let counters = rules.list().iter().map(|rule| {
             let counter = counter!("vt_masked_total", "rule" => rule.name.clone(), "action" => rule.action.name());
             counter.increment(0);
             counter
         });
-        Ok(Self {
+        Self {
             counters: counters.collect(),
             rules,
-        })
+        }
     }
 
     pub(crate) fn rules(&self) -> &MaskRules {

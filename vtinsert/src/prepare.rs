@@ -94,30 +94,40 @@ impl ReceivedRequest {
     pub(crate) fn prepare(
         mut self,
         validator: &RequestValidator,
-        masks: Option<&SpanMasker>,
+        masks: &SpanMasker,
         limit: ByteSize,
     ) -> Result<PreparedRequest, InsertError> {
         let body = std::mem::take(&mut self.body);
         let uncompressed = self.encoding.decompress(body, limit.as_usize(), &mut self.memory)?;
         let bytes = uncompressed.len() as u64;
-        let (validated, mut report) = self.decode(uncompressed, validator).map_err(|error| match masks {
-            Some(masks) => masks.redact_error(error),
-            None => error,
-        })?;
-        let edited = self.edits.apply(validated.otlp, limit, &mut self.memory)?;
-        if self.edits.adds_attributes()
-            && validate(validator, edited.clone(), &mut self.memory)?.spans < validated.spans
-        {
-            let message = "with extra_fields, a span exceeds --insert.maxKeyLength or --insert.maxAttributesPerSpan";
-            return Err(InsertError::BadRequest(message.to_owned()));
-        }
-        let (otlp, mask_counts) = match masks {
-            Some(masks) => {
-                masks.redact_report(&mut report);
-                mask(masks, edited, limit, &mut self.memory)?
-            }
-            None => (edited, MaskMatchCounts::default()),
+        // With only the default rule, errors keep the values that help a sender to find its mistake.
+        let has_other_rules = masks.rules().has_other_rules();
+        let (validated, mut report) = match self.decode(uncompressed, validator) {
+            Err(error) if has_other_rules => return Err(masks.redact_error(error)),
+            decoded => decoded?,
         };
+        let mut otlp = self.edits.apply(validated.otlp, limit, &mut self.memory)?;
+        let mut may_have_credentials = validated.may_have_credentials;
+        if self.edits.adds_attributes() {
+            let edited = validate(validator, otlp.clone(), &mut self.memory)?;
+            if edited.spans < validated.spans {
+                let message =
+                    "with extra_fields, a span exceeds --insert.maxKeyLength or --insert.maxAttributesPerSpan";
+                return Err(InsertError::BadRequest(message.to_owned()));
+            }
+            may_have_credentials = edited.may_have_credentials;
+        }
+        let mut mask_counts = MaskMatchCounts::default();
+        let max_growth = |otlp: &Bytes| limit.as_usize().saturating_sub(otlp.len());
+        if has_other_rules {
+            masks.redact_report(&mut report);
+            let masked = masks.rules().mask_request(&otlp, max_growth(&otlp));
+            otlp = self.adopt_masked(otlp, masked, limit, &mut mask_counts)?;
+        }
+        if may_have_credentials {
+            let masked = masks.rules().mask_credentials(&otlp, max_growth(&otlp));
+            otlp = self.adopt_masked(otlp, masked, limit, &mut mask_counts)?;
+        }
         // Hash the masked bytes: the ID is stored, and a short secret could be guessed from a hash that covers it.
         let mut request_id = RequestId::from_body(self.tenant, &otlp);
         if let PayloadFormat::Import { run, .. } = self.format {
@@ -133,6 +143,24 @@ impl ReceivedRequest {
             bytes,
             memory: self.memory,
         })
+    }
+
+    /// Returns the masked copy of a message, or the `original` if no rule has matched. `masked` is `None` if it
+    /// would exceed `limit`.
+    fn adopt_masked(
+        &mut self,
+        original: Bytes,
+        masked: Option<MaskedRequest>,
+        limit: ByteSize,
+        counts: &mut MaskMatchCounts,
+    ) -> Result<Bytes, InsertError> {
+        let what = "masked request";
+        let masked = masked.ok_or(InsertError::TooLarge { what, limit })?;
+        let Some(otlp) = masked.otlp else { return Ok(original) };
+        counts.add_all(&masked.counts);
+        // The copy replaces the original, which is freed here.
+        self.memory.add(otlp.len().saturating_sub(original.len()))?;
+        Ok(otlp.into())
     }
 
     /// Decodes and validates an uncompressed body. Returns the valid spans and a report on everything else.
@@ -233,29 +261,6 @@ impl ReceivedRequest {
     }
 }
 
-/// Applies the masking rules to a valid message. Returns the same bytes if no rule matches.
-fn mask(
-    masks: &SpanMasker,
-    otlp: Bytes,
-    limit: ByteSize,
-    memory: &mut RequestMemory,
-) -> Result<(Bytes, MaskMatchCounts), InsertError> {
-    let what = "masked request";
-    let masked = masks
-        .rules()
-        .mask_request(&otlp, limit.as_usize().saturating_sub(otlp.len()));
-    let MaskedRequest {
-        otlp: Some(masked),
-        counts: tally,
-    } = masked.ok_or(InsertError::TooLarge { what, limit })?
-    else {
-        return Ok((otlp, MaskMatchCounts::default()));
-    };
-    // The masked copy replaces the original, which is freed here.
-    memory.add(masked.len().saturating_sub(otlp.len()))?;
-    Ok((masked.into(), tally))
-}
-
 /// Validates a message. If it contains invalid UTF-8, or has spans under the field number of old OTLP versions, it is
 /// repaired and validated again. The repair requires a copy, so it runs only when needed.
 fn validate(
@@ -337,6 +342,10 @@ mod tests {
         max_key_length: 1,
     };
 
+    fn default_masker() -> SpanMasker {
+        SpanMasker::new(common_mask::MaskRules::default())
+    }
+
     /// Builds a request with an uncompressed body.
     fn received(format: PayloadFormat, body: &'static [u8], admission: &AdmissionController) -> ReceivedRequest {
         ReceivedRequest {
@@ -356,7 +365,11 @@ mod tests {
         let lone_surrogate = br#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"name":"\ud83d"}]}]}]}"#;
         let validator = RequestValidator::new(LIMITS, TimeRange::ALL);
         let prepare = |admission| {
-            received(PayloadFormat::Json, lone_surrogate, admission).prepare(&validator, None, ByteSize::kib(1))
+            received(PayloadFormat::Json, lone_surrogate, admission).prepare(
+                &validator,
+                &default_masker(),
+                ByteSize::kib(1),
+            )
         };
         // The body itself uses the entire minimum budget, so it can never be repaired.
         let minimal = AdmissionController::with_memory(1);
@@ -391,7 +404,11 @@ mod tests {
             b"x",
             &AdmissionController::with_memory(1 << 20),
         );
-        let prepared = received_request.prepare(&RequestValidator::new(LIMITS, TimeRange::ALL), None, ByteSize::kib(1));
+        let prepared = received_request.prepare(
+            &RequestValidator::new(LIMITS, TimeRange::ALL),
+            &default_masker(),
+            ByteSize::kib(1),
+        );
         let report = prepared.map(|prepared| prepared.report.to_string()).unwrap();
         assert_eq!(report, "1 span: cannot be read; left out: span 0");
     }

@@ -10,7 +10,7 @@ use crate::failure_log::WriteFailureLog;
 use crate::field_edits::FieldEdits;
 use crate::ingest_policy::IngestPolicy;
 use crate::loss_log::SpanLossLog;
-use crate::masking::SpanMasker;
+use crate::masking::{MaskerSource, SpanMasker};
 use crate::metrics::{self, DroppedSpanMetrics, ProtocolMetrics};
 use crate::otlp;
 use crate::otlp::validate::{RequestValidator, SpanLimits, SpanRejectReason};
@@ -50,7 +50,7 @@ pub struct SpanReceiver {
     slices: SliceWriter,
     admission: AdmissionController,
     quotas: Option<Arc<TenantLimiter>>,
-    masker: Option<HotReloaded<SpanMasker>>,
+    masker: MaskerSource,
     new_partitions: PartitionLimiter,
     drop_metrics: DroppedSpanMetrics,
     lost_packets: Counter,
@@ -73,7 +73,7 @@ impl SpanReceiver {
     }
 
     /// Like `new`, but calls `policy_for_tenant` on each request to determine which spans the tenant may currently
-    /// write. Also applies tenant limits and masking rules, if given.
+    /// write. Also applies tenant limits, if given. `masker` replaces the default masking rule.
     pub fn with_policy(
         config: InsertConfig,
         policy_for_tenant: impl Fn(TenantId) -> IngestPolicy + Send + Sync + 'static,
@@ -98,7 +98,7 @@ impl SpanReceiver {
             slices: SliceWriter::new(config.max_unsliced_size.as_usize()),
             admission: AdmissionController::new(config.admission_limits()),
             quotas,
-            masker,
+            masker: MaskerSource::new(masker),
             new_partitions: PartitionLimiter::new(config.insert_max_new_partitions_per_minute),
             drop_metrics: DroppedSpanMetrics::new(),
             lost_packets: lost_request_counter("udp"),
@@ -230,7 +230,7 @@ impl SpanReceiver {
         );
         let validator = RequestValidator::new(self.limits, policy.start_range).with_weights(keeps_weights);
         let limit = self.body_limits.max_size;
-        let masker = self.masker.as_ref().map(HotReloaded::load_full);
+        let masker = self.masker.current();
         let PreparedRequest {
             otlp,
             spans,
@@ -241,11 +241,11 @@ impl SpanReceiver {
             bytes,
             mut memory,
         } = if received.is_small() && !received.memory.is_contended() {
-            received.prepare(&validator, masker.as_deref(), limit)?
+            received.prepare(&validator, &masker, limit)?
         } else {
             let masker = masker.clone();
             received.memory.allow_blocking();
-            tokio::task::spawn_blocking(move || received.prepare(&validator, masker.as_deref(), limit))
+            tokio::task::spawn_blocking(move || received.prepare(&validator, &masker, limit))
                 .await
                 .map_err(|error| WriteError::Unavailable(error.to_string()))??
         };
@@ -280,9 +280,7 @@ impl SpanReceiver {
         }
         drop(memory);
         protocol_metrics.record_ingested(if is_trace_request { spans } else { 0 }, bytes);
-        if let Some(masker) = masker {
-            masker.record_matches(&mask_counts);
-        }
+        masker.record_matches(&mask_counts);
         if policy.is_limited_by_read_only {
             report.reclassify(SpanRejectReason::StartTooOld, SpanRejectReason::ReadOnlyPartition);
         }

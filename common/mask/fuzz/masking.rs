@@ -54,6 +54,9 @@ impl MaskChecker {
             if let Some(masked) = masked {
                 assert!(!is_json(&text) || is_json(&masked), "no longer JSON: {masked}");
             }
+            for key in ["url.full", "db.connection_string", "http.request.headers"] {
+                rules.mask_attribute(key, &text);
+            }
             let stored = mask_in_request(rules, &with_secret).unwrap_or_default();
             assert!(!stored.ends_with(EMAIL_ADDRESS), "the secret remains: {stored}");
         }
@@ -62,7 +65,9 @@ impl MaskChecker {
 
 fn mask(rules: &MaskRules, request: &[u8]) -> Vec<u8> {
     let masked = rules.mask_request(request, usize::MAX).expect("growth is unlimited");
-    masked.otlp.unwrap_or_else(|| request.to_vec())
+    let masked = masked.otlp.unwrap_or_else(|| request.to_vec());
+    let credentials = rules.mask_credentials(&masked, usize::MAX);
+    credentials.expect("growth is unlimited").otlp.unwrap_or(masked)
 }
 
 /// Masks `text` as the only attribute of a request. Returns `None` if the attribute is dropped.

@@ -3,12 +3,16 @@
 //! any receiver or store.
 //!
 //! - `rules_file` parses [`MaskRules`], and `rules` determines which of them apply to an attribute.
+//! - `key_pattern` reads the notations in which rules name attributes.
 //! - `prefilter` scans the bytes of a whole request for the few positions at which a `builtin` rule may match.
 //! - `request` descends to those positions, and copies only the messages that change.
+//! - `credentials` then applies the default rule, which selects attributes by key.
 //! - `text` masks one string, and `json` masks a string that must remain valid JSON.
 
 mod builtin;
+mod credentials;
 mod json;
+mod key_pattern;
 mod outcome;
 mod prefilter;
 mod request;
@@ -18,6 +22,8 @@ mod rules_file;
 mod tests;
 mod text;
 
+pub use credentials::may_have_credential;
+pub use key_pattern::KeyPatternError;
 pub use outcome::MaskMatchCounts;
 pub use request::{MaskChange, MaskedRequest};
 pub use rules::{MaskRule, MaskRuleAction, MaskRules};

@@ -50,7 +50,8 @@ impl MaskMatchCounts {
         }
     }
 
-    pub(super) fn add_all(&mut self, other: &Self) {
+    /// Adds the counts of `other`.
+    pub fn add_all(&mut self, other: &Self) {
         other.iter().for_each(|(rule, matches)| self.add(rule, matches));
     }
 }

@@ -7,6 +7,7 @@ use super::builtin::{BuiltinRule, card, command, secret_name};
 use regex::bytes::Regex;
 
 /// Searches for the candidate positions of a set of built-in rules.
+#[derive(Default)]
 pub(super) struct MaskPrefilter {
     at_sign: bool,
     digits: bool,

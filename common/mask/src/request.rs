@@ -2,6 +2,7 @@
 //! visited. Unchanged parts keep their original bytes.
 
 use super::builtin::command::CommandArguments;
+use super::key_pattern::ValueLevel;
 use super::outcome::{CountedMaskOutcome, MaskMatchCounts, MaskOutcome};
 use super::prefilter::PrefilterScan;
 use super::rules::{MaskRuleAction, MaskRules, MaskScope};
@@ -30,7 +31,7 @@ pub struct MaskedRequest {
 }
 
 impl MaskRules {
-    /// Masks an `ExportTraceServiceRequest`. The request must be valid: anything that cannot be parsed is left
+    /// Applies all rules but `credential` to an `ExportTraceServiceRequest`. The request must be valid: anything that cannot be parsed is left
     /// unchanged. Returns `None` if placeholders would grow it by more than `max_growth` bytes.
     pub fn mask_request(&self, request: &[u8], max_growth: usize) -> Option<MaskedRequest> {
         let mut masker = RequestMasker::new(self, request, None);
@@ -40,17 +41,19 @@ impl MaskRules {
         masker.growth_budget.map(|_| MaskedRequest { otlp, counts })
     }
 
-    /// Returns the changes that [`Self::mask_request`] would make.
+    /// Returns the changes that [`Self::mask_request`] and [`Self::mask_credentials`] would make.
     pub fn changes(&self, request: &[u8]) -> Vec<MaskChange> {
         let mut masker = RequestMasker::new(self, request, Some(Vec::new()));
-        masker.mask_message(OtlpMessageType::Request, request);
-        masker.changes.unwrap_or_default()
+        let masked = masker.mask_message(OtlpMessageType::Request, request);
+        let mut changes = masker.changes.unwrap_or_default();
+        self.credential_pass(masked.as_deref().unwrap_or(request), usize::MAX, Some(&mut changes));
+        changes
     }
 }
 
 /// The OTLP message types above the level of attributes.
 #[derive(Clone, Copy)]
-enum OtlpMessageType {
+pub(super) enum OtlpMessageType {
     Request,
     ResourceSpans,
     Resource,
@@ -63,9 +66,9 @@ enum OtlpMessageType {
 }
 
 /// The content of a length-delimited field.
-enum OtlpFieldContent {
+pub(super) enum OtlpFieldContent {
     Message(OtlpMessageType),
-    Attribute,
+    Attribute(ValueLevel),
     /// A string, with the name that rules use for the field.
     Text(&'static str),
     Id,
@@ -74,7 +77,7 @@ enum OtlpFieldContent {
 }
 
 impl OtlpMessageType {
-    fn content(self, field: u32) -> OtlpFieldContent {
+    pub(super) fn content(self, field: u32) -> OtlpFieldContent {
         match (self, field) {
             (Self::Request, 1) => OtlpFieldContent::Message(Self::ResourceSpans),
             (Self::ResourceSpans, 1) => OtlpFieldContent::Message(Self::Resource),
@@ -84,9 +87,11 @@ impl OtlpMessageType {
             (Self::Span, 11) => OtlpFieldContent::Message(Self::Event),
             (Self::Span, 13) => OtlpFieldContent::Message(Self::Link),
             (Self::Span, 15) => OtlpFieldContent::Message(Self::Status),
-            (Self::Resource, 1) | (Self::Scope | Self::Event, 3) | (Self::Span, 9) | (Self::Link, 4) => {
-                OtlpFieldContent::Attribute
-            }
+            (Self::Resource, 1) => OtlpFieldContent::Attribute(ValueLevel::Resource),
+            (Self::Scope, 3) => OtlpFieldContent::Attribute(ValueLevel::Scope),
+            (Self::Span, 9) => OtlpFieldContent::Attribute(ValueLevel::Span),
+            (Self::Event, 3) => OtlpFieldContent::Attribute(ValueLevel::Event),
+            (Self::Link, 4) => OtlpFieldContent::Attribute(ValueLevel::Link),
             (Self::ResourceSpans, 3) => OtlpFieldContent::Text("resource:schemaUrl"),
             (Self::ScopeSpans, 3) => OtlpFieldContent::Text("instrumentation:schemaUrl"),
             (Self::Scope, 1) => OtlpFieldContent::Text("instrumentation:name"),
@@ -104,23 +109,23 @@ impl OtlpMessageType {
 
 /// Fields of `KeyValue`
 const KEY: u32 = 1;
-const VALUE: u32 = 2;
+pub(super) const VALUE: u32 = 2;
 /// Fields of `AnyValue`
-const STRING: u32 = 1;
+pub(super) const STRING: u32 = 1;
 const BOOL: u32 = 2;
 const INT: u32 = 3;
 const DOUBLE: u32 = 4;
-const ARRAY: u32 = 5;
-const MAP: u32 = 6;
-const BYTES: u32 = 7;
+pub(super) const ARRAY: u32 = 5;
+pub(super) const MAP: u32 = 6;
+pub(super) const BYTES: u32 = 7;
 /// The field of `ArrayValue` and `KeyValueList`.
-const ITEM: u32 = 1;
+pub(super) const ITEM: u32 = 1;
 
 /// Maximum encoded size of a resource whose masking outcome is cached.
 const MAX_CACHED_RESOURCE_BYTES: usize = 64 << 10;
 
 /// The outcome for a field. A change holds the field number and bytes of the replacement.
-type FieldOutcome = MaskOutcome<(u32, Vec<u8>)>;
+pub(super) type FieldOutcome = MaskOutcome<(u32, Vec<u8>)>;
 
 /// The location of a value in a request, and the rules that apply there.
 #[derive(Clone, Copy)]
@@ -175,7 +180,7 @@ impl<'a> RequestMasker<'a> {
                 self.mask_resource(bytes)
             }
             OtlpFieldContent::Message(message) => self.mask_message(message, bytes).into(),
-            OtlpFieldContent::Attribute => self.mask_key_value(bytes, top_level("", self.rules.root_scope())),
+            OtlpFieldContent::Attribute(level) => self.mask_key_value(bytes, top_level("", self.rules.scope_at(level))),
             OtlpFieldContent::Text(name) => self.mask_string(bytes, top_level(name, self.rules.scope_for_field(name))),
             OtlpFieldContent::Id => MaskOutcome::Unchanged,
             // An unknown field is not stored, but a hint would still write it to disk.
@@ -197,18 +202,7 @@ impl<'a> RequestMasker<'a> {
             )
         });
         self.counts.add_all(&counts);
-        self.charge_growth(bytes.len(), outcome)
-    }
-
-    /// Charges the growth of a value of `original_len` bytes to the budget. Returns `outcome`, or no change once the
-    /// budget is exceeded.
-    fn charge_growth(&mut self, original_len: usize, outcome: MaskOutcome<Vec<u8>>) -> MaskOutcome<Vec<u8>> {
-        if let MaskOutcome::Changed(new) = &outcome {
-            self.growth_budget = self
-                .growth_budget
-                .and_then(|budget| budget.checked_sub(new.len().saturating_sub(original_len)));
-        }
-        self.growth_budget.map_or(MaskOutcome::Unchanged, |_| outcome)
+        charge_growth(&mut self.growth_budget, bytes.len(), outcome)
     }
 
     /// Masks a `KeyValue`, either at the top level or in the map at `outer`.
@@ -341,12 +335,25 @@ impl<'a> RequestMasker<'a> {
                 rules,
             });
         }
-        self.charge_growth(before.len(), outcome)
+        charge_growth(&mut self.growth_budget, before.len(), outcome)
     }
 }
 
+/// Charges the growth of a value of `original_len` bytes to the `budget`, which becomes `None` when it is exceeded.
+/// Returns `outcome`, or no change from then on.
+pub(super) fn charge_growth(
+    budget: &mut Option<usize>,
+    original_len: usize,
+    outcome: MaskOutcome<Vec<u8>>,
+) -> MaskOutcome<Vec<u8>> {
+    if let MaskOutcome::Changed(new) = &outcome {
+        *budget = budget.and_then(|budget| budget.checked_sub(new.len().saturating_sub(original_len)));
+    }
+    budget.map_or(MaskOutcome::Unchanged, |_| outcome)
+}
+
 /// Returns the key of a `KeyValue`. If the field repeats, the last one wins, as it does in storage.
-fn attribute_key(key_value: &[u8]) -> &str {
+pub(super) fn attribute_key(key_value: &[u8]) -> &str {
     let mut fields = ProtobufReader::new(key_value);
     let mut key = "";
     while let Ok(Some(field)) = fields.next_field() {
@@ -358,7 +365,7 @@ fn attribute_key(key_value: &[u8]) -> &str {
 }
 
 /// Returns the contents of a message's length-delimited fields with this number.
-fn bytes_fields(message: &[u8], number: u32) -> impl Iterator<Item = &[u8]> {
+pub(super) fn bytes_fields(message: &[u8], number: u32) -> impl Iterator<Item = &[u8]> {
     let mut reader = ProtobufReader::new(message);
     let fields = std::iter::from_fn(move || reader.next_field().ok().flatten());
     fields.filter_map(move |field| match field.value {
@@ -379,7 +386,10 @@ fn string_value(any_value: &[u8]) -> &[u8] {
 }
 
 /// Applies `edit` to each field of a message and omits the dropped fields. Returns `None` if no field changes.
-fn rewrite<'m>(message: &'m [u8], mut edit: impl FnMut(ProtobufField<'m>) -> FieldOutcome) -> Option<Vec<u8>> {
+pub(super) fn rewrite<'m>(
+    message: &'m [u8],
+    mut edit: impl FnMut(ProtobufField<'m>) -> FieldOutcome,
+) -> Option<Vec<u8>> {
     let mut fields = ProtobufReader::new(message);
     let mut out = None;
     let mut copied_to = 0;
@@ -404,7 +414,7 @@ fn rewrite<'m>(message: &'m [u8], mut edit: impl FnMut(ProtobufField<'m>) -> Fie
 }
 
 /// Like `rewrite`, but drops the whole message if any of its fields is dropped.
-fn rewrite_value<'m>(
+pub(super) fn rewrite_value<'m>(
     message: &'m [u8],
     mut edit: impl FnMut(ProtobufField<'m>) -> FieldOutcome,
 ) -> MaskOutcome<Vec<u8>> {

@@ -1,6 +1,7 @@
 //! The masking rules, and the selection of those that apply to a value, based on its enclosing keys.
 
 use super::builtin::{BuiltinRule, KeyHints};
+use super::key_pattern::{KeyPattern, ValueLevel};
 use super::outcome::MaskOutcomeCache;
 use super::prefilter::MaskPrefilter;
 use super::rules_file::MaskHashKey;
@@ -8,6 +9,9 @@ use regex::Regex;
 
 /// Maximum number of rules. A set of rules is a bit mask with one bit per rule.
 pub(super) const MAX_MASK_RULES: usize = u64::BITS as usize;
+
+/// The name of the rule that applies by default.
+pub(super) const CREDENTIAL_RULE: &str = "credential";
 
 /// The action that a rule takes on a match.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
@@ -39,6 +43,8 @@ pub(super) enum MaskTarget {
     WholeValue,
     Pattern(Regex),
     Builtin(BuiltinRule),
+    /// See [`super::credentials`].
+    Credential,
 }
 
 /// One rule of the rules file.
@@ -47,19 +53,35 @@ pub struct MaskRule {
     pub name: String,
     pub action: MaskRuleAction,
     pub(super) target: MaskTarget,
-    /// Glob patterns of the keys that the rule applies to. If empty, it applies everywhere.
-    pub(super) attributes: Vec<String>,
-    pub(super) except: Vec<String>,
+    /// The keys that the rule applies to. If empty, it applies everywhere.
+    pub(super) attributes: Vec<KeyPattern>,
+    pub(super) except: Vec<KeyPattern>,
+}
+
+impl MaskRule {
+    /// Creates a rule that masks its target everywhere.
+    pub(super) fn with_defaults(name: &str, target: MaskTarget) -> Self {
+        Self {
+            name: name.to_owned(),
+            action: MaskRuleAction::Mask,
+            target,
+            attributes: Vec::new(),
+            except: Vec::new(),
+        }
+    }
 }
 
 /// The compiled rules of a file. They can be applied by many threads at once.
 pub struct MaskRules {
     list: Vec<MaskRule>,
+    pub(super) warnings: Vec<String>,
     pub(super) key: Option<MaskHashKey>,
     pub(super) prefilter: MaskPrefilter,
     pub(super) cache: MaskOutcomeCache,
     /// Bit mask of the built-in rules.
     builtin_rules: u64,
+    /// Bit mask of the rules for evident credentials.
+    credential_rules: u64,
     /// Bit mask of the rules that replace a whole value.
     whole_value_rules: u64,
     /// Bit mask of the rules without an `attributes` list.
@@ -73,6 +95,7 @@ pub struct MaskRules {
 pub(super) struct MaskScope {
     included: u64,
     excluded: u64,
+    level: ValueLevel,
     pub hints: KeyHints,
     /// False for anything other than an attribute value. Such a string cannot be dropped, and is masked instead.
     pub can_drop: bool,
@@ -91,17 +114,32 @@ impl MaskScope {
     }
 }
 
+/// The rules that apply without a file.
+impl Default for MaskRules {
+    fn default() -> Self {
+        let list = vec![MaskRule::with_defaults(CREDENTIAL_RULE, MaskTarget::Credential)];
+        Self::with_prefilter(list, None, MaskPrefilter::default())
+    }
+}
+
 impl MaskRules {
     /// `list` must have at most [`MAX_MASK_RULES`] entries.
     pub(super) fn new(list: Vec<MaskRule>, key: Option<MaskHashKey>) -> Result<Self, regex::Error> {
-        let set =
-            |is_in: fn(&MaskRule) -> bool| list.iter().rev().fold(0, |set, rule| set << 1 | u64::from(is_in(rule)));
         let builtins = list.iter().filter_map(|rule| match rule.target {
             MaskTarget::Builtin(builtin) => Some(builtin),
-            MaskTarget::WholeValue | MaskTarget::Pattern(_) => None,
+            MaskTarget::WholeValue | MaskTarget::Pattern(_) | MaskTarget::Credential => None,
         });
-        Ok(Self {
-            prefilter: MaskPrefilter::new(&builtins.collect::<Vec<_>>())?,
+        let prefilter = MaskPrefilter::new(&builtins.collect::<Vec<_>>())?;
+        Ok(Self::with_prefilter(list, key, prefilter))
+    }
+
+    fn with_prefilter(list: Vec<MaskRule>, key: Option<MaskHashKey>, prefilter: MaskPrefilter) -> Self {
+        let set =
+            |is_in: fn(&MaskRule) -> bool| list.iter().rev().fold(0, |set, rule| set << 1 | u64::from(is_in(rule)));
+        Self {
+            prefilter,
+            warnings: Vec::new(),
+            credential_rules: set(|rule| matches!(rule.target, MaskTarget::Credential)),
             cache: MaskOutcomeCache::default(),
             builtin_rules: set(|rule| matches!(rule.target, MaskTarget::Builtin(_))),
             whole_value_rules: set(|rule| matches!(rule.target, MaskTarget::WholeValue)),
@@ -109,7 +147,7 @@ impl MaskRules {
             key_filtered_rules: set(|rule| !(rule.attributes.is_empty() && rule.except.is_empty())),
             key,
             list,
-        })
+        }
     }
 
     /// The rules in order of precedence.
@@ -117,9 +155,23 @@ impl MaskRules {
         &self.list
     }
 
+    /// Describes the rules that are valid, but may not do what their author means.
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
+    }
+
+    /// True if there are rules besides `credential`.
+    pub fn has_other_rules(&self) -> bool {
+        (self.credential_rules.count_ones() as usize) < self.list.len()
+    }
+
+    pub(super) fn masks_credentials(&self) -> bool {
+        self.credential_rules != 0
+    }
+
     /// True if all rules are built-in, so that nothing can match without a prefilter candidate.
     pub(super) fn are_all_builtin(&self) -> bool {
-        self.builtin_rules.count_ones() as usize == self.list.len()
+        (self.builtin_rules | self.credential_rules).count_ones() as usize == self.list.len()
     }
 
     pub(super) fn has_key_filters(&self) -> bool {
@@ -128,7 +180,13 @@ impl MaskRules {
 
     /// Returns the scope at the top level, outside of any key.
     pub(super) fn root_scope(&self) -> MaskScope {
+        self.scope_at(ValueLevel::Any)
+    }
+
+    /// Like [`Self::root_scope`], for a known level.
+    pub(super) fn scope_at(&self, level: ValueLevel) -> MaskScope {
         MaskScope {
+            level,
             included: self.global_rules,
             excluded: 0,
             hints: KeyHints::default(),
@@ -140,7 +198,8 @@ impl MaskRules {
     /// attribute.
     pub(super) fn scope_for_key(&self, mut scope: MaskScope, name: &str) -> MaskScope {
         for (index, rule) in self.rules_in(self.key_filtered_rules) {
-            let has = |globs: &[String]| globs.iter().any(|glob| glob_matches(glob.as_bytes(), name.as_bytes()));
+            let level = scope.level;
+            let has = |patterns: &[KeyPattern]| patterns.iter().any(|pattern| pattern.matches(level, name));
             scope.included |= u64::from(has(&rule.attributes)) << index;
             scope.excluded |= u64::from(has(&rule.except)) << index;
         }
@@ -151,9 +210,9 @@ impl MaskRules {
     /// Returns the scope for a string that is not an attribute, such as `span:name`. A whole-value rule must name the
     /// field exactly: a rule that drops `*name` is not meant for the names of all spans.
     pub(super) fn scope_for_field(&self, field: &str) -> MaskScope {
-        let mut scope = self.scope_for_key(self.root_scope(), field);
+        let mut scope = self.scope_for_key(self.scope_at(ValueLevel::Field), field);
         for (index, rule) in self.rules_in(self.whole_value_rules & scope.included) {
-            let is_listed_exactly = rule.attributes.iter().any(|name| name.eq_ignore_ascii_case(field));
+            let is_listed_exactly = rule.attributes.iter().any(|name| name.glob.eq_ignore_ascii_case(field));
             scope.excluded |= u64::from(!is_listed_exactly) << index;
         }
         scope.can_drop = false;
@@ -194,12 +253,17 @@ impl MaskRules {
 
     /// Returns the rules in scope that search within the value.
     pub(super) fn search_rules(&self, scope: MaskScope) -> impl Iterator<Item = (usize, &MaskRule)> {
-        self.rules_in(scope.active() & !self.whole_value_rules)
+        self.rules_in(scope.active() & !self.whole_value_rules & !self.credential_rules)
     }
 
-    /// True if any rule applies here or may apply under a nested key.
+    /// Returns the first rule in scope for evident credentials.
+    pub(super) fn credential_rule(&self, scope: MaskScope) -> Option<(usize, &MaskRule)> {
+        self.rules_in(scope.active() & self.credential_rules).next()
+    }
+
+    /// True if any rule besides `credential` applies here or may apply under a nested key.
     pub(super) fn may_apply(&self, scope: MaskScope) -> bool {
-        (scope.included | self.key_filtered_rules) & !scope.excluded != 0
+        (scope.included | self.key_filtered_rules) & !scope.excluded & !self.credential_rules != 0
     }
 
     fn rules_in(&self, mut set: u64) -> impl Iterator<Item = (usize, &MaskRule)> {
@@ -208,47 +272,5 @@ impl MaskRules {
             set &= set.wrapping_sub(1);
             Some((index, self.list.get(index)?))
         })
-    }
-}
-
-/// True if `name` matches `glob`, in which `*` matches any string. Case is ignored, because header names vary in case.
-fn glob_matches(glob: &[u8], name: &[u8]) -> bool {
-    let mut parts = glob.split(|byte| *byte == b'*');
-    let first = parts.next().unwrap_or_default();
-    let Some((start, mut rest)) = name.split_at_checked(first.len()) else {
-        return false;
-    };
-    if !start.eq_ignore_ascii_case(first) {
-        return false;
-    }
-    let Some(last) = parts.next_back() else {
-        return rest.is_empty();
-    };
-    for part in parts.filter(|part| !part.is_empty()) {
-        match rest.windows(part.len()).position(|it| it.eq_ignore_ascii_case(part)) {
-            Some(offset) => rest = rest.get(offset + part.len()..).unwrap_or_default(),
-            None => return false,
-        }
-    }
-    super::builtin::ends_with(rest, last)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn star_matches_any_string() {
-        for (glob, matching, other) in [
-            ("a.b", "A.b", "a.bc"),
-            ("a.*", "a.", "a"),
-            ("*.b", "x.y.B", "x.bb"),
-            ("*pass*", "db.Password", "pas"),
-            ("ab*ba", "abba", "aba"),
-            ("a*b*b", "a.b.b", "a.b"),
-        ] {
-            assert!(glob_matches(glob.as_bytes(), matching.as_bytes()), "{glob}");
-            assert!(!glob_matches(glob.as_bytes(), other.as_bytes()), "{glob}");
-        }
     }
 }

@@ -1,7 +1,8 @@
 //! Parsing of the TOML rules file and of the hash key file.
 
 use super::builtin::BuiltinRule;
-use super::rules::{MAX_MASK_RULES, MaskRule, MaskRuleAction, MaskRules, MaskTarget};
+use super::key_pattern::{self, KeyPattern, KeyPatternError};
+use super::rules::{CREDENTIAL_RULE, MAX_MASK_RULES, MaskRule, MaskRuleAction, MaskRules, MaskTarget};
 use regex::Regex;
 use ring::hmac;
 use ring::rand::SystemRandom;
@@ -11,6 +12,8 @@ use std::path::{Path, PathBuf};
 
 /// Maximum length in bytes of a rule name, which appears in the placeholder for every value that the rule masks.
 pub(super) const MAX_RULE_NAME_LEN: usize = 32;
+/// The entry of `builtin` that turns off the default rule.
+const NO_DEFAULT: &str = "none";
 /// Minimum length of the hash key. A shorter key could be brute-forced.
 const MIN_HASH_KEY_LEN: usize = 16;
 
@@ -35,7 +38,7 @@ pub enum MaskRulesError {
     /// A rule lacks a field, or has fields that cannot be used.
     #[error("{0}")]
     InvalidRule(&'static str),
-    #[error("unknown built-in rule {name:?}: the built-in rules are {known}")]
+    #[error("unknown built-in rule {name:?}: the built-in rules are {known}, {CREDENTIAL_RULE}")]
     UnknownBuiltin { name: String, known: String },
     #[error(transparent)]
     Regex(#[from] regex::Error),
@@ -43,6 +46,12 @@ pub enum MaskRulesError {
     EmptyName { field: &'static str },
     #[error("`{field}` contains {text:?}: write several names as [\"a\", \"b\"], and use * as a wildcard in a name")]
     SeparatorInName { field: &'static str, text: String },
+    #[error("`{field}` contains {text:?}, which matches nothing: {error}")]
+    InvalidKey {
+        field: &'static str,
+        text: String,
+        error: KeyPatternError,
+    },
     #[error("the name must have 1 to {MAX_RULE_NAME_LEN} Latin letters, digits, '_', '-' and '.'")]
     InvalidRuleName,
     #[error("the file has no rules. Start with the line: builtin = \"all\"")]
@@ -134,16 +143,23 @@ impl MaskRules {
         let raw: MaskFileToml = toml::from_str(text)
             .map_err(|error| MaskRulesError::Syntax(common_model::text::toml_error(text, &error)))?;
         let mut list = Vec::new();
+        let mut warnings = Vec::new();
         for (number, raw) in (1..).zip(raw.rules) {
             let name = raw.name.as_ref().or(raw.builtin.as_ref());
             let label = name.map_or_else(|| format!("rule {number}"), |name| format!("rule {number} ({name})"));
+            warnings.extend(ambiguities(&raw).into_iter().map(|text| format!("{label}: {text}")));
             list.push(parse_rule(raw).map_err(|error| MaskRulesError::InRule {
                 label,
                 error: Box::new(error),
             })?);
         }
-        for name in parse_names("builtin", raw.builtin)? {
+        let builtin_names = parse_names("builtin", raw.builtin)?;
+        if list.is_empty() && builtin_names.is_empty() {
+            return Err(MaskRulesError::NoRules);
+        }
+        for name in &builtin_names {
             let builtins = match name.as_str() {
+                NO_DEFAULT | CREDENTIAL_RULE => Vec::new(),
                 "all" => BuiltinRule::ALL.to_vec(),
                 name => vec![BuiltinRule::from_name(name)?],
             };
@@ -152,8 +168,38 @@ impl MaskRules {
                 .for_each(|builtin| add_default_builtin(builtin, &mut list));
         }
         validate_rules(&list, key.is_some())?;
-        Ok(Self::new(list, key)?)
+        // Added after the validation, because a custom rule may have the same name.
+        let is_listed = |name: &str| builtin_names.iter().any(|listed| listed == name);
+        let replaces = |rule: &MaskRule| matches!(rule.target, MaskTarget::Credential) && rule.attributes.is_empty();
+        if (is_listed(CREDENTIAL_RULE) || !is_listed(NO_DEFAULT)) && !list.iter().any(replaces) {
+            list.push(MaskRule::with_defaults(CREDENTIAL_RULE, MaskTarget::Credential));
+        }
+        if list.len() > MAX_MASK_RULES {
+            return Err(MaskRulesError::TooManyRules);
+        }
+        let mut rules = Self::new(list, key)?;
+        rules.warnings = warnings;
+        Ok(rules)
     }
+}
+
+/// Describes the parts of a rule that are valid, but may mean something else to its author.
+fn ambiguities(rule: &MaskRuleToml) -> Vec<String> {
+    let entries = match &rule.attributes {
+        None => &[],
+        Some(StringOrList::One(entry)) => std::slice::from_ref(entry),
+        Some(StringOrList::Many(entries)) => entries.as_slice(),
+    };
+    let describe = |entry: &String| Some(format!("{entry:?}: {}", key_pattern::ambiguity(entry.trim())?));
+    let mut found: Vec<String> = entries.iter().filter_map(describe).collect();
+    let without_flags = rule
+        .pattern
+        .as_deref()
+        .map(|text| text.trim_end_matches(['g', 'i', 'm']));
+    if without_flags.is_some_and(|text| text.len() > 2 && text.starts_with('/') && text.ends_with('/')) {
+        found.push("the slashes around the pattern must occur in the value: remove them if they are delimiters".into());
+    }
+    found
 }
 
 fn read_file(path: &Path) -> Result<String, MaskError> {
@@ -183,14 +229,26 @@ fn parse_names(field: &'static str, value: Option<StringOrList>) -> Result<Vec<S
     }
 }
 
+fn parse_keys(field: &'static str, value: Option<StringOrList>) -> Result<Vec<KeyPattern>, MaskRulesError> {
+    let mut patterns = Vec::new();
+    for text in parse_names(field, value)? {
+        match KeyPattern::parse(&text) {
+            Ok(readings) => patterns.extend(readings),
+            Err(error) => return Err(MaskRulesError::InvalidKey { field, text, error }),
+        }
+    }
+    Ok(patterns)
+}
+
 fn parse_rule(raw: MaskRuleToml) -> Result<MaskRule, MaskRulesError> {
-    let attributes = parse_names("attributes", raw.attributes)?;
+    let attributes = parse_keys("attributes", raw.attributes)?;
     let target = match (&raw.builtin, &raw.pattern) {
         (Some(_), Some(_)) => {
             return Err(MaskRulesError::InvalidRule(
                 "it has both `builtin` and `pattern`: split it into two rules",
             ));
         }
+        (Some(name), None) if name == CREDENTIAL_RULE => MaskTarget::Credential,
         (Some(name), None) => MaskTarget::Builtin(BuiltinRule::from_name(name)?),
         (None, Some(text)) => MaskTarget::Pattern(parse_pattern(text)?),
         (None, None) if attributes.is_empty() => {
@@ -213,7 +271,7 @@ fn parse_rule(raw: MaskRuleToml) -> Result<MaskRule, MaskRulesError> {
         action: raw.action,
         target,
         attributes,
-        except: parse_names("except", raw.except)?,
+        except: parse_keys("except", raw.except)?,
     })
 }
 
@@ -234,23 +292,11 @@ fn add_default_builtin(builtin: BuiltinRule, list: &mut Vec<MaskRule>) {
     let replaces =
         |rule: &MaskRule| matches!(rule.target, MaskTarget::Builtin(it) if it == builtin) && rule.attributes.is_empty();
     if !list.iter().any(replaces) {
-        list.push(MaskRule {
-            name: builtin.name().to_owned(),
-            action: MaskRuleAction::Mask,
-            target: MaskTarget::Builtin(builtin),
-            attributes: Vec::new(),
-            except: Vec::new(),
-        });
+        list.push(MaskRule::with_defaults(builtin.name(), MaskTarget::Builtin(builtin)));
     }
 }
 
 fn validate_rules(list: &[MaskRule], has_key: bool) -> Result<(), MaskRulesError> {
-    if list.is_empty() {
-        return Err(MaskRulesError::NoRules);
-    }
-    if list.len() > MAX_MASK_RULES {
-        return Err(MaskRulesError::TooManyRules);
-    }
     for (index, rule) in list.iter().enumerate() {
         let name = &rule.name;
         if list.iter().take(index).any(|other| other.name == *name) {

@@ -1,6 +1,7 @@
 //! Applies the masking rules to one string.
 
 use super::builtin::BuiltinRule;
+use super::builtin::credential::{CredentialCarrier, is_header_key};
 use super::json;
 use super::outcome::{CountedMaskOutcome, MaskMatchCounts, MaskOutcome};
 use super::rules::{MaskRule, MaskRuleAction, MaskRules, MaskScope, MaskTarget};
@@ -28,11 +29,45 @@ struct MaskMatch<'r> {
 impl MaskRules {
     /// Returns the value that would be stored for an attribute, or `None` if the attribute is dropped.
     pub fn mask_attribute(&self, key: &str, text: &str) -> Option<String> {
-        match self.mask_cached(text, self.scope_for_key(self.root_scope(), key)).0 {
-            MaskOutcome::Unchanged => Some(text.to_owned()),
-            MaskOutcome::Changed(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
+        let scope = self.scope_for_key(self.root_scope(), key);
+        let text = match self.mask_cached(text, scope).0 {
+            MaskOutcome::Unchanged => text.to_owned(),
+            MaskOutcome::Changed(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+            MaskOutcome::Dropped => return None,
+        };
+        let Some(carrier) = CredentialCarrier::from_key(key.as_bytes()) else {
+            return Some(text);
+        };
+        let ranges = carrier.find(&text, || is_header_key(key.as_bytes()));
+        match self.replace_credentials(&text, ranges, scope, &mut MaskMatchCounts::default()) {
+            MaskOutcome::Unchanged => Some(text),
+            MaskOutcome::Changed(masked) => Some(masked),
             MaskOutcome::Dropped => None,
         }
+    }
+
+    /// Applies the rule for evident credentials, if it is in scope, to these ranges of an attribute's value.
+    pub(super) fn replace_credentials(
+        &self,
+        text: &str,
+        mut ranges: Vec<Range<usize>>,
+        scope: MaskScope,
+        counts: &mut MaskMatchCounts,
+    ) -> MaskOutcome<String> {
+        ranges.retain(|range| !range.is_empty() && !self.is_in_placeholder(text, range));
+        let Some((rule_index, rule)) = self.credential_rule(scope).filter(|_| !ranges.is_empty()) else {
+            return MaskOutcome::Unchanged;
+        };
+        counts.add(rule_index, 1);
+        if rule.action == MaskRuleAction::Drop {
+            return MaskOutcome::Dropped;
+        }
+        let matches = ranges.into_iter().map(|range| MaskMatch {
+            range,
+            rule_index,
+            rule,
+        });
+        MaskOutcome::Changed(self.replace(text, matches.collect()))
     }
 
     /// Masks a string that is not part of a span, using the rules that apply everywhere.
@@ -136,7 +171,7 @@ impl MaskRules {
             match &rule.target {
                 MaskTarget::Builtin(builtin) => builtin.find(text, scope.hints, &mut on_match),
                 MaskTarget::Pattern(pattern) => find_pattern(pattern, text, &mut on_match),
-                MaskTarget::WholeValue => {}
+                MaskTarget::WholeValue | MaskTarget::Credential => {}
             }
             let has_match = matches.last().is_some_and(|last| last.rule_index == rule_index);
             if has_match && rule.action == MaskRuleAction::Drop && scope.can_drop {
@@ -180,7 +215,7 @@ impl MaskRules {
         };
         let hash = match rule.target {
             MaskTarget::Builtin(builtin) => key.hash(builtin.normalize(matched).as_bytes()),
-            MaskTarget::WholeValue | MaskTarget::Pattern(_) => key.hash(matched.as_bytes()),
+            MaskTarget::WholeValue | MaskTarget::Pattern(_) | MaskTarget::Credential => key.hash(matched.as_bytes()),
         };
         format!("{HASHED_PREFIX}{hash}]")
     }

@@ -123,7 +123,7 @@ usage:
 
 mask:
   # -- Rules in TOML that mask secrets and PII before spans are stored (docs/ingest/masking.md), such as `builtin = "all"`. Changes need no restart.
-  # Pass a file with `--set-file mask.rules=mask.toml`. Default: no masking
+  # Pass a file with `--set-file mask.rules=mask.toml`. Default: only evident credentials
   rules: ""
   # -- Secret with the key `key`, a string of at least 16 characters. Required for rules that hash
   hashKeySecretName: ""

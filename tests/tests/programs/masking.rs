@@ -95,6 +95,44 @@ fn no_receiver_lets_a_secret_reach_the_disk_the_log_or_a_response() {
 }
 
 #[test]
+fn evident_credentials_are_masked_without_a_file() {
+    let server = ServerOptions::default().flag("--zipkin.listenAddr=127.0.0.1:0").start();
+    // The second URL is too long for the fast path of the validator.
+    let urls = [0, 200].map(|padding| format!("/{}?access_token=hunter2&to={SECRET}", "a".repeat(padding)));
+    let request = |trace, url: &str| {
+        let text = request_with_note(trace, url).to_string();
+        text.replace("\"note\"", "\"url.full\"")
+    };
+    for (path, body) in [
+        ("/v1/traces", request(1, &urls[0])),
+        ("/insert/import", request(2, &urls[1])),
+        (
+            "/insert/opentelemetry/v1/traces?extra_fields=span_attr:x-api-key=hunter2",
+            request_with_note(3, SECRET).to_string(),
+        ),
+    ] {
+        let (status, response) = server.post(path, "application/json", body.as_bytes());
+        assert_eq!(status, 200, "{path}: {response}");
+    }
+    let tags = json!({"http.url": urls[0]});
+    let spans = json!([{"traceId": "4", "id": "1", "timestamp": now_micros(), "duration": 5, "tags": tags}]);
+    let body = spans.to_string();
+    assert_eq!(
+        post(&server, "zipkin", "/api/v2/spans", "application/json", body.as_bytes()).0,
+        202
+    );
+    for trace in (1..=4).map(|id| fetch_trace(&server, id)) {
+        assert!(
+            trace.contains("[masked:credential]") && trace.contains(SECRET),
+            "{trace}"
+        );
+    }
+    assert!(!any_file_contains(server.data_dir(), "hunter2"));
+    let metric = r#"vt_masked_total{rule="credential",action="mask"}"#;
+    assert_eq!(server.metric(metric), Some(4.0));
+}
+
+#[test]
 fn a_changed_rules_file_is_reloaded_and_an_invalid_one_does_not_disable_masking() {
     let dir = tempfile::tempdir().unwrap();
     let rules = dir.path().join("mask.toml");

@@ -3,6 +3,7 @@
 mod assignment;
 pub(super) mod card;
 pub(super) mod command;
+pub(super) mod credential;
 mod email;
 mod multipart;
 mod named_secret;

@@ -15,6 +15,13 @@ const MAX_SCHEME_LEN: usize = 32;
 const MAX_UNESCAPED_PASSWORD_LEN: usize = 128;
 
 pub(super) fn find(bytes: &[u8], on_match: MatchCallback<'_>) {
+    find_in_logins(bytes, on_match);
+    assignment::find(bytes, &[SecretKind::Password], on_match);
+    find_in_sql_clauses(bytes, on_match);
+}
+
+/// Finds the passwords that precede the `@` of an address.
+pub(super) fn find_in_logins(bytes: &[u8], on_match: MatchCallback<'_>) {
     for offset in memchr_iter(b':', bytes) {
         let (before, rest) = split(bytes, offset);
         if let Some(url) = rest.strip_prefix(b"://")
@@ -28,8 +35,6 @@ pub(super) fn find(bytes: &[u8], on_match: MatchCallback<'_>) {
             on_match(secret);
         }
     }
-    assignment::find(bytes, &[SecretKind::Password], on_match);
-    find_in_sql_clauses(bytes, on_match);
 }
 
 /// Finds the literals in `PASSWORD '…'`, `PASSWORD('…')`, `IDENTIFIED BY '…'` and `IDENTIFIED WITH plugin BY '…'`.

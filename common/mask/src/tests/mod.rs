@@ -1,9 +1,11 @@
 //! End-to-end tests of masking, from the rules file to the bytes of a request.
 
 mod builtin;
+mod credential;
 mod file;
 mod fuzz_corpus;
 mod named_secret;
+mod notations;
 mod request;
 mod shapes;
 
@@ -41,7 +43,9 @@ fn array(key: &str, texts: &[&str]) -> KeyValue {
 
 /// Returns the masked request, or `None` if it is unchanged.
 fn masked(rules: &MaskRules, request: &[u8]) -> Option<Vec<u8>> {
-    rules.mask_request(request, usize::MAX).unwrap().otlp
+    let masked = rules.mask_request(request, usize::MAX).unwrap().otlp;
+    let credentials = rules.mask_credentials(masked.as_deref().unwrap_or(request), usize::MAX);
+    credentials.unwrap().otlp.or(masked)
 }
 
 /// Returns the attributes of a span after masking, and checks that masking is idempotent.

@@ -4,11 +4,13 @@
 use super::SpanLimits;
 use super::framing::{self, FramedField, FramingReader, MalformedRequest};
 use super::reason::{RejectLocation, SpanRejectReason};
+use common_mask::may_have_credential;
 use common_model::otlp::fast_path::{self, FastPathValue};
 use common_model::otlp::view::{AttrView, ValueView};
 use common_model::otlp::wire::{ProtobufField, ProtobufReader};
 use common_model::span::weight::{MAX_WEIGHT, WEIGHT_KEY};
 use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use std::cell::Cell;
 
 /// Any non-empty attribute, event or link takes more bytes than this. Storage needs tens of bytes for each, so a span
 /// full of empty ones, which compress to almost nothing, would use far more memory than its request.
@@ -20,12 +22,13 @@ const MAX_UNCHECKED_ELEMENTS: usize = 16;
 pub(super) const SPAN_ATTRIBUTES: u32 = 9;
 
 /// Checks individual spans, resources and scopes against the limits.
-#[derive(Clone, Debug)]
 pub(super) struct SpanChecker {
     pub limits: SpanLimits,
     pub start_range: TimeRange,
     /// True if a valid weight stays on its span.
     pub keeps_weights: bool,
+    /// Set once an attribute may hold a credential. Noting that here saves most requests a second pass over their keys.
+    pub may_have_credentials: Cell<bool>,
 }
 
 /// What the check of a valid span has found.
@@ -188,18 +191,31 @@ impl SpanChecker {
     fn check_key_value(&self, message: &[u8], depth: usize) -> Result<(), SpanRejectReason> {
         if let Some((key, value)) = fast_path::key_value(message) {
             self.check_key(key)?;
+            self.note_credential(key, message);
             return self.check_any_value(value, depth);
         }
+        let mut key: &[u8] = &[];
         let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             match field.number {
-                1 => self.check_key(field.bytes()?)?,
+                1 => {
+                    key = field.bytes()?;
+                    self.check_key(key)?;
+                }
                 2 => self.check_any_value(field.bytes()?, depth)?,
                 3 => drop(field.low32()?),
                 _ => {}
             }
         }
+        self.note_credential(key, message);
         Ok(())
+    }
+
+    #[inline]
+    fn note_credential(&self, key: &[u8], key_value: &[u8]) {
+        if !self.may_have_credentials.get() && may_have_credential(key, key_value) {
+            self.may_have_credentials.set(true);
+        }
     }
 
     #[inline]

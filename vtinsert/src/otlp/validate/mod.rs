@@ -22,6 +22,7 @@ use check::{SpanChecker, ValidSpan};
 use common_model::date::Date;
 use common_model::time::TimeRange;
 use framing::{FramingReader, RESOURCE_SPANS};
+use std::cell::Cell;
 
 /// Limits that every span must satisfy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +49,8 @@ pub struct ValidatedRequest {
     pub by_service: RejectionsByService,
     /// True if a [weight](common_model::span::weight) was removed from a span.
     pub had_weights: bool,
+    /// False if no attribute holds an evident credential.
+    pub may_have_credentials: bool,
     /// True if there are spans under the field number of old OTLP versions. Those spans were not validated.
     pub has_legacy_spans: bool,
     /// The original bytes of the first `ResourceSpans` from which something was removed. Empty if nothing was removed.
@@ -57,7 +60,9 @@ pub struct ValidatedRequest {
 /// Validates messages against fixed limits and a range of start times.
 #[derive(Clone, Debug)]
 pub struct RequestValidator {
-    checker: SpanChecker,
+    limits: SpanLimits,
+    start_range: TimeRange,
+    keeps_weights: bool,
 }
 
 /// Findings of one validation pass.
@@ -78,24 +83,22 @@ impl RequestValidator {
     /// Creates a validator that accepts spans starting within `start_range`.
     pub fn new(limits: SpanLimits, start_range: TimeRange) -> Self {
         Self {
-            checker: SpanChecker {
-                limits,
-                start_range,
-                keeps_weights: false,
-            },
+            limits,
+            start_range,
+            keeps_weights: false,
         }
     }
 
     /// Sets whether valid weights are kept. By default, all weights are removed.
     #[must_use]
     pub fn with_weights(mut self, keeps_weights: bool) -> Self {
-        self.checker.keeps_weights = keeps_weights;
+        self.keeps_weights = keeps_weights;
         self
     }
 
     /// Returns the limits that every span must satisfy.
     pub fn limits(&self) -> SpanLimits {
-        self.checker.limits
+        self.limits
     }
 
     /// Validates an encoded `ExportTraceServiceRequest` (or `TracesData`).
@@ -104,6 +107,12 @@ impl RequestValidator {
     /// Fails if the bytes are not such a message, so that the boundaries of resources, scopes and spans cannot be
     /// determined.
     pub fn validate(&self, body: Bytes) -> Result<ValidatedRequest, MalformedRequest> {
+        let checker = SpanChecker {
+            limits: self.limits,
+            start_range: self.start_range,
+            keeps_weights: self.keeps_weights,
+            may_have_credentials: Cell::new(false),
+        };
         let mut summary = ValidationSummary::default();
         let mut first_modified_group = Bytes::new();
         let mut rejections = SpanRejections::default();
@@ -111,7 +120,7 @@ impl RequestValidator {
         let mut request = FramingReader::new(&body, &body);
         while let Some(item) = request.next_item()? {
             if item.number == RESOURCE_SPANS {
-                self.validate_resource_spans(item.bytes()?, &body, &mut summary)?;
+                checker.validate_resource_spans(item.bytes()?, &body, &mut summary)?;
                 if summary.needs_rebuild && first_modified_group.is_empty() {
                     first_modified_group = body.slice_ref(item.bytes()?);
                 }
@@ -124,7 +133,7 @@ impl RequestValidator {
             }
         }
         let otlp = if summary.needs_rebuild {
-            Bytes::from(rewrite::rebuild(&self.checker, &body)?)
+            Bytes::from(rewrite::rebuild(&checker, &body)?)
         } else {
             body
         };
@@ -138,17 +147,20 @@ impl RequestValidator {
             by_service,
             had_weights: summary.had_weights,
             has_legacy_spans: summary.has_legacy_spans,
+            may_have_credentials: checker.may_have_credentials.get(),
             first_modified_group,
         })
     }
+}
 
+impl SpanChecker {
     fn validate_resource_spans(
         &self,
         group: &[u8],
         body: &[u8],
         summary: &mut ValidationSummary,
     ) -> Result<(), MalformedRequest> {
-        let verdict = self.checker.check_group(group, body, RejectLocation::Resource)?;
+        let verdict = self.check_group(group, body, RejectLocation::Resource)?;
         let mut items = FramingReader::new(group, body);
         while let Some(item) = items.next_item()? {
             summary.has_legacy_spans |= item.number == framing::LEGACY_ITEMS;
@@ -182,10 +194,10 @@ impl RequestValidator {
         let mut items = FramingReader::new(group, body);
         while let Some(item) = items.next_item()? {
             if item.number != framing::ITEMS {
-                verdict = verdict.and(self.checker.check_group_field(&item, RejectLocation::Scope)?);
+                verdict = verdict.and(self.check_group_field(&item, RejectLocation::Scope)?);
                 continue;
             }
-            match self.checker.check_span(item.bytes()?) {
+            match self.check_span(item.bytes()?) {
                 Ok(ValidSpan { start, has_weight }) => {
                     summary.spans += 1;
                     if summary.days.last() != Some(&start.day()) {
