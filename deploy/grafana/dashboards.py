@@ -140,7 +140,7 @@ REPLICATION: Row = ("Replication", [
      (rate("vt_hints_refused_total", "instance"), "{{instance}} refused")),
     ("Storage node reachability from insert nodes", "1: the node receives writes. 0: it is only checked from time to time", COUNT,
      (now("vt_insert_node_up", "node", how="min"), "{{node}}")),
-    ("Bytes to storage nodes", "Compressed, counting every replica", BYTES_PER_SECOND,
+    ("Bytes to storage nodes", "Uncompressed, counting every replica", BYTES_PER_SECOND,
      (rate("vt_insert_node_bytes_total", "node"), "{{node}}")),
     ("Under-replicated writes", "Stored as hints, or with fewer replicas than configured", PER_SECOND,
      (rate("vt_insert_hinted_requests_total", "instance"), "{{instance}} hinted"),

@@ -39,7 +39,7 @@ pub use node_api::peer::{
 pub use node_api::stats::{StoreStats, TrashStats};
 pub use node_api::{
     ClusterView, Extent, ExtentRange, InsertNodeNotice, NodeQuery, NodeResponsePart, NodeResponseStream, ReplicaWrite,
-    RequestPart, StorageNode,
+    RequestPart, StorageNode, WriteStreamOptions,
 };
 pub use outliers::{DEFAULT_SLOW_NODE_THRESHOLD_MILLIS, OutlierDetector};
 pub use placement::ring::NodeRing;

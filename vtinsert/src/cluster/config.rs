@@ -39,6 +39,9 @@ pub struct ReplicationConfig {
     /// Not a flag: the budget of the whole process.
     #[arg(skip)]
     pub memory_budget: MemoryBudget,
+    /// Not a flag: true if users are confined to tenants, which then share no compression context.
+    #[arg(skip)]
+    pub separates_tenants: bool,
 }
 
 const DEFAULT_WRITE_TIMEOUT: Period = Period::from_secs(10);
@@ -62,6 +65,7 @@ impl Default for ReplicationConfig {
             insert_coalesce_bytes: DEFAULT_COALESCE_BYTES,
             insert_max_inflight_bytes_per_node: DEFAULT_INFLIGHT_BYTES_PER_NODE,
             memory_budget: MemoryBudget::default(),
+            separates_tenants: false,
         }
     }
 }

@@ -58,7 +58,7 @@ fn describe() {
     describe_counter!(
         "vt_insert_node_bytes_total",
         Unit::Bytes,
-        "compressed bytes of spans stored by a storage node"
+        "uncompressed bytes of spans stored by a storage node"
     );
     describe_counter!(
         "vt_insert_node_errors_total",

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use common_base::memory::MemoryConsumer;
 use common_cluster::{
     ClusterMember, ClusterState, ClusterView, NodeId, NodeOperation, ReplicaWrite, RequestPart, StorageNode,
+    WriteStreamOptions,
 };
 use common_plan::contract::WriteError;
 use common_server::node_latency::NodeLatencyMonitor;
@@ -55,6 +56,7 @@ pub(super) struct StoragePeers {
     max_permits: u32,
     /// Memory for the write streams to all nodes, in bytes.
     streams_memory: usize,
+    separates_tenants: bool,
     peers: Mutex<HashMap<NodeId, Arc<StoragePeer>>>,
     /// The time and error of the last write that each node rejected because of a full disk.
     disk_full_errors: Mutex<HashMap<NodeId, (Instant, WriteError)>>,
@@ -104,6 +106,7 @@ impl StoragePeers {
             timeout: config.write_replica_timeout.as_duration(),
             max_permits: u32::try_from(permits.clamp(1, Semaphore::MAX_PERMITS)).unwrap_or(u32::MAX),
             streams_memory: streams_memory.as_usize(),
+            separates_tenants: config.separates_tenants,
             peers: Mutex::default(),
             disk_full_errors: Mutex::default(),
             metrics: ReplicatedWriteMetrics::new(),
@@ -308,6 +311,7 @@ impl StoragePeers {
         }
         let node = self.node(id)?;
         let started = Instant::now();
+        let uncompressed_bytes = write.length;
         let outcome = timeout(self.timeout, self.transmit(&*node, write)).await;
         drop(in_flight);
         match &outcome {
@@ -321,27 +325,29 @@ impl StoragePeers {
             self.disk_full_errors.lock().insert(id, (Instant::now(), error.clone()));
         }
         match &outcome {
-            Ok(sent_bytes) => peer.record_success(*sent_bytes),
+            Ok(()) => peer.record_success(uncompressed_bytes),
             Err(WriteError::Unavailable(reason)) if attempt == WriteAttemptKind::DirectProbe => {
                 peer.record_partitioned(id, reason)
             }
             Err(error) => peer.record_error(id, error, self.cleared_generation(id)),
         }
-        outcome.map(|_| ())
+        outcome
     }
 
-    /// Sends a write through the node's stream, or else in a call of its own. Returns its compressed size.
-    async fn transmit(&self, node: &dyn StorageNode, write: ReplicaWrite) -> Result<usize, WriteError> {
+    /// Sends a write through the node's stream, or else in a call of its own.
+    async fn transmit(&self, node: &dyn StorageNode, write: ReplicaWrite) -> Result<(), WriteError> {
         if is_streamable(&write) {
             let members = self.view.state().map_or(1, |state| state.members.len().max(1));
-            match node.write_streamed(&write, self.streams_memory / members).await {
+            let options = WriteStreamOptions {
+                memory: self.streams_memory / members,
+                separates_tenants: self.separates_tenants,
+            };
+            match node.write_streamed(&write, options).await {
                 None | Some(Err(WriteError::Unavailable(_))) => {}
                 Some(outcome) => return outcome,
             }
         }
-        let write = self.pack_for_call(write);
-        let size = write.payload.len();
-        write_with_retry(node, write).await.map(|()| size)
+        write_with_retry(node, self.pack_for_call(write)).await
     }
 
     /// Compresses a message that was left uncompressed for a stream.
@@ -464,11 +470,12 @@ async fn write_with_retry(node: &dyn StorageNode, write: ReplicaWrite) -> Result
 }
 
 impl StoragePeer {
-    fn record_success(&self, bytes: usize) {
+    /// The compressed size would let a sender that reads the metric confirm a guess of what others send.
+    fn record_success(&self, uncompressed_bytes: u32) {
         self.health.lock().record_response();
         self.metrics.up.set(1.0);
         self.metrics.messages.increment(1);
-        self.metrics.bytes.increment(bytes as u64);
+        self.metrics.bytes.increment(uncompressed_bytes.into());
     }
 
     fn record_partitioned(&self, id: NodeId, why: &str) {

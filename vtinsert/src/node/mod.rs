@@ -61,6 +61,7 @@ async fn run(
         config.insert.raise_connection_limits(limits);
         config.connection_age.apply(limits);
     });
+    config.replication.separates_tenants = node.service.access().has_users();
     let sink = ReplicatedSink::new(node.view(), &config.replication);
     let sink = Arc::new(sink.with_max_added_bytes(config.insert.max_added_bytes()));
     let policy = ingest_policy_fn(node.view(), config.future_retention.into());

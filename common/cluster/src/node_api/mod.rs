@@ -63,6 +63,16 @@ impl ReplicaWrite {
     }
 }
 
+/// How a new write stream compresses.
+#[derive(Clone, Copy, Debug)]
+pub struct WriteStreamOptions {
+    /// The memory that the stream may take, in bytes.
+    pub memory: usize,
+    /// True if no write is compressed against those of another tenant. Otherwise, the size of the traffic can confirm
+    /// one tenant's guess of another's values.
+    pub separates_tenants: bool,
+}
+
 /// A range of epochs for a set of slots.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ExtentRange {
@@ -121,12 +131,11 @@ pub trait StorageNode: Send + Sync + 'static {
     /// [`WriteError::ReadOnly`] signal backpressure. After any other error it is unknown whether the spans were stored.
     async fn write(&self, write: ReplicaWrite) -> Result<(), WriteError>;
 
-    /// Like [`Self::write`], through a stream that compresses the write together with earlier ones. The stream may take
-    /// `stream_memory` bytes. On success, returns the write's share of the compressed bytes.
+    /// Like [`Self::write`], through a stream that compresses the write together with earlier ones.
     ///
     /// Returns `None` if there is no stream for this write, or if it ended before the outcome. The spans may have been
     /// stored, and the caller continues with [`Self::write`].
-    async fn write_streamed(&self, _write: &ReplicaWrite, _stream_memory: usize) -> Option<Result<usize, WriteError>> {
+    async fn write_streamed(&self, _write: &ReplicaWrite, _: WriteStreamOptions) -> Option<Result<(), WriteError>> {
         None
     }
 

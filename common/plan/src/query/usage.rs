@@ -91,6 +91,13 @@ fn initial_states() -> [State; 4] {
     std::array::from_fn(|_| Count::default().into())
 }
 
+/// Rounds up a size for a reader who must not learn about other tenants. Tenants share blocks, in which equal values are
+/// stored once, so an exact size would confirm a guess of another tenant's value.
+pub fn coarse_size(bytes: u64) -> u64 {
+    const STEP_BYTES: u64 = 4 << 10;
+    bytes.div_ceil(STEP_BYTES).saturating_mul(STEP_BYTES)
+}
+
 impl UsageTotals {
     /// The indexes of the counters among the states of a group.
     pub const SPANS: usize = 0;
@@ -132,6 +139,16 @@ impl UsageTotals {
         self.spans_in_wal = self.spans_in_wal.saturating_add(other.spans_in_wal);
         self.bytes = self.bytes.saturating_add(other.bytes);
         self.cpu = self.cpu.saturating_add(other.cpu);
+    }
+
+    /// Applies [`coarse_size`] to each group.
+    pub fn coarsen_sizes(groups: &mut AggregateGroups) {
+        if let Some(StateList::Count(counts)) = groups.states_mut(Self::BYTES) {
+            for count in counts {
+                let exact = std::mem::take(count).get();
+                count.add(coarse_size(exact));
+            }
+        }
     }
 
     /// Corrects groups merged from all stores so that each span counts once, given the number of replicas. Bytes still

@@ -24,6 +24,7 @@ mod operational;
 mod path;
 mod path_hints;
 mod peer;
+mod public_metrics;
 mod rejections;
 mod request_target;
 pub mod serve;

@@ -1,13 +1,13 @@
 //! The operational endpoints of a process: health, metrics and flags.
 
-use super::{ServerLifecycle, ServerPhase};
-use crate::access::{AccessRequirement, Permission};
-use axum::Router;
+use super::{ServerLifecycle, ServerPhase, public_metrics};
+use crate::access::{AccessRequirement, Permission, Principal};
 use axum::extract::{RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::middleware::from_fn;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use axum::{Extension, Router};
 use common_base::config::EffectiveFlags;
 use common_base::telemetry::MetricsRegistry;
 use std::sync::Arc;
@@ -19,6 +19,7 @@ pub struct OperationalState {
     pub lifecycle: ServerLifecycle,
     pub metrics: MetricsRegistry,
     pub flags: Arc<EffectiveFlags>,
+    pub has_users: bool,
 }
 
 /// The access required by the operational endpoints and the gRPC health service.
@@ -155,10 +156,14 @@ async fn ping(RawQuery(query): RawQuery) -> StatusCode {
         (status = 200, description = "Metrics in the Prometheus text format", body = String),
     )
 )]
-async fn metrics(State(operational): State<OperationalState>) -> impl IntoResponse {
+async fn metrics(State(operational): State<OperationalState>, user: Option<Extension<Principal>>) -> impl IntoResponse {
+    let mut metrics = operational.metrics.render();
+    if operational.has_users && user.is_none() {
+        metrics = public_metrics::coarsen(&metrics);
+    }
     (
         [(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")],
-        operational.metrics.render(),
+        metrics,
     )
 }
 

@@ -19,6 +19,7 @@ fn app(lifecycle: &ServerLifecycle, prefix: &str, more: Router) -> HttpApp {
     };
     let metrics = MetricsRegistry::detached("test", "1.2.3").unwrap();
     let operational = OperationalState {
+        has_users: false,
         lifecycle: lifecycle.clone(),
         metrics,
         flags: Arc::<EffectiveFlags>::new(flags),

@@ -80,6 +80,7 @@ impl ServerProcess {
                 lifecycle,
                 metrics,
                 flags: Arc::new(flags),
+                has_users: config.access.auth_config.is_some(),
             },
         })
     }

@@ -19,6 +19,7 @@ use common_cluster::{
     NodeOperation, NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItem,
     PullItemStream, RemoteWriteLease, ReplicaWrite, SessionRevocations, SpanPullRequest, StorageNode, StoreStats,
     TrashStats,
+WriteStreamOptions,
 };
 use common_macros::boxed_async;
 use common_model::date::Date;
@@ -287,8 +288,12 @@ impl StorageNode for StorageNodeClient {
         to_unit_result(self.client.clone().write(frames).await)
     }
 
-    async fn write_streamed(&self, write: &ReplicaWrite, stream_memory: usize) -> Option<Result<usize, WriteError>> {
-        self.write_stream.write(self, write, stream_memory).await
+    async fn write_streamed(
+        &self,
+        write: &ReplicaWrite,
+        options: WriteStreamOptions,
+    ) -> Option<Result<(), WriteError>> {
+        self.write_stream.write(self, write, options).await
     }
 
     async fn hint(&self, target: NodeId, generation: u64, write: ReplicaWrite) -> Result<(), WriteError> {

@@ -5,6 +5,7 @@
 mod corpus;
 mod probe;
 mod scopes;
+mod sizes;
 mod users;
 
 use crate::routes::{ALL_SOCKETS, LOG_ROUTES, ServedSocket, expanded_routes, sockets};

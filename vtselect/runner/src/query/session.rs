@@ -15,6 +15,7 @@ use common_plan::contract::{
     CancelOnDrop, PlanHints, PlanOptions, QueryCaveats, QueryContext, QueryError, QueryResultStream, SpanSource,
     TraceSizeLimit, collect,
 };
+use common_plan::query::usage::UsageTotals;
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, ScanStats};
 use common_plan::schedule::QueryThreadPool;
 use common_server::running_queries::RunningQueryGuard;
@@ -363,10 +364,14 @@ impl QuerySession {
 
     /// Like [`Self::execute`], with hints that apply only to this plan.
     pub async fn execute_with_hints(&self, plan: QueryPlan, hints: PlanHints) -> Result<QueryResult, QueryError> {
-        let result = match self.complete_genai_columns(plan).await {
+        let hides_exact_sizes = self.hides_scan_stats && matches!(plan.shape, QueryShape::Usage(_));
+        let mut result = match self.complete_genai_columns(plan).await {
             Ok(plan) => self.collect(plan, hints).await,
             Err(error) => Err(error),
         };
+        if hides_exact_sizes && let Ok(QueryResult::Groups { groups, .. }) = &mut result {
+            UsageTotals::coarsen_sizes(groups);
+        }
         let result = result.map(|result| redact_scan_stats(result, self.hides_scan_stats));
         result.inspect_err(|error| self.running.log_failure(error))
     }

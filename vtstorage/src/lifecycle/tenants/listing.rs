@@ -9,6 +9,7 @@ use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
 use common_plan::query::scalar::format_rfc3339;
+use common_plan::query::usage::coarse_size;
 use common_server::access::AdminScope;
 use common_server::api::tenants::{TenantPoliciesResponse, TenantPolicyInfo, TenantQuotaStatus, TenantTrashBatchInfo};
 
@@ -19,6 +20,13 @@ pub(super) fn tenants_response(
     snapshot: &TenantRetentionSnapshot,
     usage: &TenantUsageEstimate,
 ) -> TenantPoliciesResponse {
+    let visible_size = |bytes| {
+        if scope.is_cluster_wide() {
+            bytes
+        } else {
+            coarse_size(bytes)
+        }
+    };
     let tenant = |(tenant, retention): (TenantId, &TenantRetention)| {
         let DailyUsage { spans, bytes } = retention.visible_usage(usage.for_tenant(tenant));
         let policy = retention.policy;
@@ -27,7 +35,7 @@ pub(super) fn tenants_response(
             retention_days: policy.retention_days,
             kept_from: retention.first_day.max(snapshot.evicted_before).to_string(),
             spans,
-            bytes,
+            bytes: visible_size(bytes),
             max_bytes: policy.max_bytes,
             at_limit: policy.max_bytes.map(|_| policy.at_limit),
             quota: policy.max_bytes.map(|_| quota_status(retention)),
@@ -39,6 +47,9 @@ pub(super) fn tenants_response(
     for (tenant, retention) in visible() {
         let batches = retention.trash.batches().iter();
         trash.extend(batches.filter_map(|batch| trash_batch_info(service, (tenant, retention), batch, usage, today)));
+    }
+    for batch in &mut trash {
+        batch.bytes = visible_size(batch.bytes);
     }
     TenantPoliciesResponse {
         retention_seconds: snapshot.retention_seconds,

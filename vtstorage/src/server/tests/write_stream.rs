@@ -1,9 +1,13 @@
 //! Tests of the write stream between a client and the server.
 
 use super::*;
+use common_cluster::WriteStreamOptions;
 use futures::future::join_all;
 
-const STREAM_MEMORY: usize = 2 << 20;
+const OPTIONS: WriteStreamOptions = WriteStreamOptions {
+    memory: 2 << 20,
+    separates_tenants: true,
+};
 
 fn write_for(tenant: TenantId) -> ReplicaWrite {
     ReplicaWrite {
@@ -16,9 +20,9 @@ fn write_for(tenant: TenantId) -> ReplicaWrite {
 async fn start_stalled_write(
     fake: &FakeStorageNode,
     node: &StorageNodeClient,
-) -> JoinHandle<Option<Result<usize, WriteError>>> {
+) -> JoinHandle<Option<Result<(), WriteError>>> {
     let node = node.clone();
-    let write = tokio::spawn(async move { node.write_streamed(&write_for(STALLED_TENANT), STREAM_MEMORY).await });
+    let write = tokio::spawn(async move { node.write_streamed(&write_for(STALLED_TENANT), OPTIONS).await });
     fake.stalled.notified().await;
     write
 }
@@ -33,7 +37,7 @@ async fn each_write_has_its_own_outcome() {
         ..test_write(1)
     };
     let writes = [write_for(TenantId(1)), stale, write_for(TenantId(2))];
-    let outcomes = join_all(writes.iter().map(|write| node.write_streamed(write, STREAM_MEMORY))).await;
+    let outcomes = join_all(writes.iter().map(|write| node.write_streamed(write, OPTIONS))).await;
     assert!(
         matches!(
             outcomes[..],
@@ -50,18 +54,6 @@ async fn each_write_has_its_own_outcome() {
 }
 
 #[tokio::test]
-async fn tenants_share_a_compression_context() {
-    let fake = FakeStorageNode::new();
-    let (_server, node) = start_and_connect(&fake).await;
-    let mut sizes = Vec::new();
-    for tenant in [1, 2] {
-        let outcome = node.write_streamed(&write_for(TenantId(tenant)), STREAM_MEMORY).await;
-        sizes.push(outcome.unwrap().unwrap());
-    }
-    assert!(sizes[0] > 100 && sizes[1] < sizes[0] / 2, "{sizes:?}");
-}
-
-#[tokio::test]
 async fn draining_completes_the_writes_in_progress_and_ends_the_stream() {
     let fake = FakeStorageNode::new();
     let (server, node) = start_and_connect(&fake).await;
@@ -69,7 +61,7 @@ async fn draining_completes_the_writes_in_progress_and_ends_the_stream() {
     server.lifecycle.enter(ServerPhase::Draining);
     fake.resume.notify_one();
     assert!(matches!(stalled.await.unwrap(), Some(Ok(_))));
-    assert!(node.write_streamed(&test_write(1), STREAM_MEMORY).await.is_none());
+    assert!(node.write_streamed(&test_write(1), OPTIONS).await.is_none());
     server.drain().await;
     assert_eq!(fake.writes.lock().len(), 1);
 }
@@ -78,7 +70,7 @@ async fn draining_completes_the_writes_in_progress_and_ends_the_stream() {
 async fn write_has_no_outcome_if_the_node_lacks_the_call() {
     let server = TestStorageServer::serve(Routes::default().into_axum_router(), ServerLifecycle::new()).await;
     let node = server.node(NodeCredentials::default());
-    assert!(node.write_streamed(&test_write(1), STREAM_MEMORY).await.is_none());
+    assert!(node.write_streamed(&test_write(1), OPTIONS).await.is_none());
 }
 
 #[tokio::test]
@@ -87,7 +79,7 @@ async fn stream_requires_the_secret() {
     let server = TestStorageServer::start(&fake, secret("right")).await;
     for (text, is_accepted) in [("wrong", false), ("right", true)] {
         let node = server.node(secret(text));
-        let outcome = node.write_streamed(&test_write(1), STREAM_MEMORY).await;
+        let outcome = node.write_streamed(&test_write(1), OPTIONS).await;
         assert_eq!(outcome.is_some(), is_accepted, "{text}");
     }
     assert_eq!(fake.writes.lock().len(), 1);
@@ -100,9 +92,9 @@ async fn caller_is_checked_for_each_batch() {
     theirs.rebind(ClusterId(1));
     let server = TestStorageServer::start(&fake, ours.clone()).await;
     let node = server.node(theirs);
-    assert!(node.write_streamed(&test_write(1), STREAM_MEMORY).await.is_some());
+    assert!(node.write_streamed(&test_write(1), OPTIONS).await.is_some());
     ours.rebind(ClusterId(2));
-    assert!(node.write_streamed(&test_write(2), STREAM_MEMORY).await.is_none());
+    assert!(node.write_streamed(&test_write(2), OPTIONS).await.is_none());
     assert_eq!(fake.writes.lock().len(), 1);
 }
 
@@ -116,7 +108,7 @@ async fn streams_take_at_most_a_quarter_of_the_write_budget() {
     let server = TestStorageServer::start_with(&fake, NodeCredentials::default(), &config).await;
     let first = server.node(NodeCredentials::default());
     let second = server.node(NodeCredentials::default());
-    assert!(first.write_streamed(&test_write(1), STREAM_MEMORY).await.is_some());
-    assert!(second.write_streamed(&test_write(2), STREAM_MEMORY).await.is_none());
+    assert!(first.write_streamed(&test_write(1), OPTIONS).await.is_some());
+    assert!(second.write_streamed(&test_write(2), OPTIONS).await.is_none());
     second.write(test_write(2)).await.unwrap();
 }

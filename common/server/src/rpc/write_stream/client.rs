@@ -7,7 +7,7 @@ use crate::rpc::node::StorageNodeClient;
 use crate::rpc::proto::{WriteBatch, WriteFrame, WriteOutcomes};
 use crate::rpc::write_frames;
 use common_base::memory::MemoryConsumer;
-use common_cluster::ReplicaWrite;
+use common_cluster::{ReplicaWrite, WriteStreamOptions};
 use common_plan::contract::WriteError;
 use futures::channel::mpsc as body;
 use parking_lot::Mutex;
@@ -31,11 +31,11 @@ const MAX_STREAM_AGE: Duration = STREAM_LIFETIME.saturating_mul(2);
 /// A stream ends after this many compressed bytes, well below the size limit of a request body.
 const MAX_STREAM_BYTES: usize = 128 << 20;
 
-/// Receives the result of a write: on success, its share of the compressed bytes.
-type Response = oneshot::Sender<Result<usize, WriteError>>;
+/// Receives the result of a write.
+type Response = oneshot::Sender<Result<(), WriteError>>;
 
-/// The writes that were sent and have no outcome yet, by id, with their shares of the compressed bytes.
-type Outstanding = Mutex<HashMap<u64, (Response, usize)>>;
+/// The writes that were sent and have no outcome yet, by id.
+type Outstanding = Mutex<HashMap<u64, Response>>;
 
 struct QueuedWrite {
     /// Owned by the caller, so that a stalled stream does not keep the payloads of writes that have timed out.
@@ -60,9 +60,9 @@ impl WriteStreamClient {
         &self,
         node: &StorageNodeClient,
         write: &ReplicaWrite,
-        stream_memory: usize,
-    ) -> Option<Result<usize, WriteError>> {
-        let queue = self.queue(node, stream_memory)?;
+        options: WriteStreamOptions,
+    ) -> Option<Result<(), WriteError>> {
+        let queue = self.queue(node, options)?;
         let frame = write_frames::frames(write.clone(), None).ok()?.into_iter().next()?;
         if frame.encoded_len() > MAX_STREAMED_BYTES {
             return None;
@@ -78,7 +78,7 @@ impl WriteStreamClient {
     }
 
     /// Returns the queue of the current stream, and opens one if necessary.
-    fn queue(&self, node: &StorageNodeClient, stream_memory: usize) -> Option<mpsc::Sender<QueuedWrite>> {
+    fn queue(&self, node: &StorageNodeClient, options: WriteStreamOptions) -> Option<mpsc::Sender<QueuedWrite>> {
         let mut state = self.0.lock();
         if let Some(queue) = state.queue.as_ref().filter(|queue| !queue.is_closed()) {
             return Some(queue.clone());
@@ -86,17 +86,19 @@ impl WriteStreamClient {
         if state.failed_at.is_some_and(|time| time.elapsed() < REOPEN_DELAY) {
             return None;
         }
-        let window = CompressionWindow::largest_within(stream_memory)?;
+        let window = CompressionWindow::largest_within(options.memory)?;
+        let encoder = BatchEncoder::new(window, options.separates_tenants).ok()?;
         let (queue, writes) = mpsc::channel(MAX_WRITES_PER_BATCH);
-        tokio::spawn(self.clone().run(node.clone(), window, writes));
+        tokio::spawn(self.clone().run(node.clone(), encoder, writes));
         state.queue = Some(queue.clone());
         Some(queue)
     }
 
-    async fn run(self, node: StorageNodeClient, window: CompressionWindow, mut writes: mpsc::Receiver<QueuedWrite>) {
+    async fn run(self, node: StorageNodeClient, encoder: BatchEncoder, mut writes: mpsc::Receiver<QueuedWrite>) {
+        let window = encoder.window();
         let memory = MemoryConsumer::WriteStreams.usage_gauge();
         memory.increment(window.sender_bytes() as f64);
-        let ended = timeout(MAX_STREAM_AGE, exchange(&node, window, &mut writes)).await;
+        let ended = timeout(MAX_STREAM_AGE, exchange(&node, encoder, &mut writes)).await;
         memory.decrement(window.sender_bytes() as f64);
         if let Ok(Err(status)) = ended {
             tracing::debug!(addr = node.addr(), %status, "the write stream failed: sending writes one by one");
@@ -115,17 +117,17 @@ async fn close_queue(writes: &mut mpsc::Receiver<QueuedWrite>) {
 /// Runs one stream until the node ends it.
 async fn exchange(
     node: &StorageNodeClient,
-    window: CompressionWindow,
+    encoder: BatchEncoder,
     writes: &mut mpsc::Receiver<QueuedWrite>,
 ) -> Result<(), Status> {
     let (batches, request_body) = body::channel(0);
     let mut request = Request::new(request_body);
-    window.add_to_metadata(request.metadata_mut());
+    encoder.window().add_to_metadata(request.metadata_mut());
     let outcomes = node.open_write_stream(request).await?;
     let outstanding = Outstanding::default();
     let is_request_complete = AtomicBool::new(false);
     let send = async {
-        let sent = timeout(STREAM_LIFETIME, send_batches(window, writes, batches, &outstanding)).await;
+        let sent = timeout(STREAM_LIFETIME, send_batches(encoder, writes, batches, &outstanding)).await;
         if let Ok(Err(error)) = sent {
             return Status::internal(error.to_string());
         }
@@ -148,15 +150,12 @@ async fn exchange(
 
 /// Sends the queued writes. While the connection is busy they accumulate, and the next batch is larger.
 async fn send_batches(
-    window: CompressionWindow,
+    encoder: BatchEncoder,
     writes: &mut mpsc::Receiver<QueuedWrite>,
     mut batches: body::Sender<WriteBatch>,
     outstanding: &Outstanding,
 ) -> io::Result<()> {
-    let mut sender = BatchSender {
-        encoder: BatchEncoder::new(window)?,
-        next_id: 0,
-    };
+    let mut sender = BatchSender { encoder, next_id: 0 };
     let mut sent_bytes = 0;
     while sent_bytes < MAX_STREAM_BYTES {
         let Some(first) = writes.recv().await else { break };
@@ -187,26 +186,18 @@ impl BatchSender {
         outstanding: &Outstanding,
     ) -> io::Result<WriteBatch> {
         let mut writes = Vec::new();
-        let mut responses = Vec::new();
         let mut total_bytes = 0;
         for queued in std::iter::once(first).chain(std::iter::from_fn(|| queue.try_recv().ok())) {
             let Some(frame) = queued.frame.upgrade() else { continue };
-            let bytes = frame.encoded_len();
-            writes.push(self.encoder.prepare(self.next_id, &frame));
-            responses.push((self.next_id, queued.response, bytes));
+            total_bytes += frame.encoded_len();
+            writes.push((self.next_id, frame));
+            outstanding.lock().insert(self.next_id, queued.response);
             self.next_id += 1;
-            total_bytes += bytes;
             if total_bytes >= MAX_STREAMED_BYTES || writes.len() == MAX_WRITES_PER_BATCH {
                 break;
             }
         }
-        let batch = self.encoder.encode(writes)?;
-        let mut outstanding = outstanding.lock();
-        for (id, response, bytes) in responses {
-            let share = batch.data.len().saturating_mul(bytes).div_ceil(total_bytes.max(1));
-            outstanding.insert(id, (response, share));
-        }
-        Ok(batch)
+        self.encoder.encode(writes)
     }
 }
 
@@ -214,9 +205,9 @@ async fn receive_outcomes(mut outcomes: Streaming<WriteOutcomes>, outstanding: &
     while let Some(message) = outcomes.message().await? {
         let mut outstanding = outstanding.lock();
         for (id, result) in outcomes_from_proto(message) {
-            if let Some((response, bytes)) = outstanding.remove(&id) {
+            if let Some(response) = outstanding.remove(&id) {
                 // The caller may have timed out.
-                let _ = response.send(result.map(|()| bytes));
+                let _ = response.send(result);
             }
         }
     }

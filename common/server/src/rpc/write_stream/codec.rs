@@ -1,5 +1,5 @@
-//! Encodes and decodes the batches of a write stream. All batches of a stream are parts of one zstd frame, so each can
-//! refer to the earlier ones.
+//! Encodes and decodes the batches of a write stream. Batches are parts of one zstd frame, so each can refer to the
+//! earlier ones. To separate tenants, the sender starts a new frame whenever the tenant changes.
 
 use super::invalid;
 use super::resources::{MAX_TABLE_BYTES, ReceivedResources, SentResources};
@@ -9,12 +9,12 @@ use crate::rpc::write_frames::WriteAssembler;
 use bytes::Bytes;
 use common_cluster::ReplicaWrite;
 use prost::Message as _;
-use std::io::{self, Write as _};
+use std::io;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use tonic::Status;
 use tonic::metadata::{MetadataMap, MetadataValue};
-use zstd::stream::raw::{CParameter, DParameter, Decoder, InBuffer, Operation as _, OutBuffer};
-use zstd::stream::write::Encoder;
+use zstd::stream::raw::{CParameter, DParameter, Decoder, Encoder, InBuffer, Operation as _, OutBuffer};
 
 /// Maximum size of a write in a stream, with its header. A batch ends with the write that brings it to this size.
 pub(super) const MAX_STREAMED_BYTES: usize = 512 << 10;
@@ -36,6 +36,9 @@ const WINDOW_LOGS: RangeInclusive<u32> = 15..=19;
 const WINDOW_BYTES_PER_ENTRY_LOG: u32 = 4;
 
 const MAX_ZSTD_BLOCK_BYTES: usize = 128 << 10;
+
+/// Free space for each call of the compressor.
+const MIN_OUTPUT_BYTES: usize = 4 << 10;
 
 const WINDOW_HEADER: &str = "vt-window-log";
 
@@ -89,42 +92,89 @@ impl CompressionWindow {
 
 /// The sender's state of a stream.
 pub(super) struct BatchEncoder {
-    compressor: Encoder<'static, Vec<u8>>,
+    window: CompressionWindow,
+    compressor: Encoder<'static>,
     resources: SentResources,
+    separates_tenants: bool,
+    /// The context that the open frame belongs to: a tenant, or 0 for all.
+    open_context: Option<u64>,
 }
 
 impl BatchEncoder {
-    pub(super) fn new(window: CompressionWindow) -> io::Result<Self> {
+    pub(super) fn new(window: CompressionWindow, separates_tenants: bool) -> io::Result<Self> {
         let table_log = window.log - WINDOW_BYTES_PER_ENTRY_LOG;
-        let mut compressor = Encoder::new(Vec::new(), ZSTD_LEVEL)?;
+        let mut compressor = Encoder::new(ZSTD_LEVEL)?;
         compressor.set_parameter(CParameter::WindowLog(window.log))?;
         compressor.set_parameter(CParameter::HashLog(table_log))?;
         Ok(Self {
+            window,
             compressor,
             resources: SentResources::default(),
+            separates_tenants,
+            open_context: None,
         })
     }
 
-    /// Prepares a write for the next batch, which must include it: later writes may refer to its resources.
-    pub(super) fn prepare(&mut self, id: u64, frame: &WriteFrame) -> StreamedWrite {
+    pub(super) fn window(&self) -> CompressionWindow {
+        self.window
+    }
+
+    /// Encodes writes, with their ids, as the next batch. It must be sent, because later ones refer to it.
+    pub(super) fn encode(&mut self, mut writes: Vec<(u64, Arc<WriteFrame>)>) -> io::Result<WriteBatch> {
+        writes.sort_by_key(|(_, frame)| self.context_of(frame));
+        let mut prepared = Vec::with_capacity(writes.len());
+        for (id, frame) in &writes {
+            prepared.push((self.context_of(frame), self.prepare(*id, frame)));
+        }
+        self.compress(prepared)
+    }
+
+    fn context_of(&self, frame: &WriteFrame) -> u64 {
+        match &frame.head {
+            Some(head) if self.separates_tenants => head.tenant,
+            _ => 0,
+        }
+    }
+
+    fn prepare(&mut self, id: u64, frame: &WriteFrame) -> StreamedWrite {
         let mut write = StreamedWrite {
             id,
             head: frame.head.clone(),
             ..StreamedWrite::default()
         };
-        self.resources.cut(&frame.payload, &mut write);
+        self.resources.cut(self.context_of(frame), &frame.payload, &mut write);
         write
     }
 
-    pub(super) fn encode(&mut self, writes: Vec<StreamedWrite>) -> io::Result<WriteBatch> {
-        let plain = StreamedWrites { writes }.encode_to_vec();
-        self.compressor.write_all(&plain)?;
-        self.compressor.flush()?;
+    /// Compresses writes, each in its context.
+    fn compress(&mut self, writes: Vec<(u64, StreamedWrite)>) -> io::Result<WriteBatch> {
+        let mut data = Vec::new();
+        let mut length = 0;
+        for (context, write) in writes {
+            if self.open_context.replace(context).is_some_and(|open| open != context) {
+                while self.compressor.finish(&mut spare_capacity(&mut data), false)? > 0 {}
+            }
+            // Concatenated messages are one message with all their writes.
+            let plain = StreamedWrites { writes: vec![write] }.encode_to_vec();
+            length += plain.len();
+            let mut input = InBuffer::around(&plain);
+            while input.pos() < plain.len() {
+                self.compressor.run(&mut input, &mut spare_capacity(&mut data))?;
+            }
+        }
+        while self.compressor.flush(&mut spare_capacity(&mut data))? > 0 {}
         Ok(WriteBatch {
-            length: u32::try_from(plain.len()).unwrap_or(u32::MAX),
-            data: std::mem::take(self.compressor.get_mut()).into(),
+            length: u32::try_from(length).unwrap_or(u32::MAX),
+            data: data.into(),
         })
     }
+}
+
+/// Returns an output buffer that appends to `data`.
+fn spare_capacity(data: &mut Vec<u8>) -> OutBuffer<'_, Vec<u8>> {
+    data.reserve(MIN_OUTPUT_BYTES);
+    let end = data.len();
+    OutBuffer::around_pos(data, end)
 }
 
 /// The receiver's state of a stream.
@@ -241,19 +291,43 @@ mod tests {
         encoder.prepare(7, &write_frames::frames(write.clone(), None).unwrap()[0])
     }
 
-    /// Sends each payload in a batch of one stream, checks that it arrives, and returns the compressed sizes.
-    fn send_all(payloads: Vec<Vec<u8>>) -> Vec<usize> {
-        let mut encoder = BatchEncoder::new(WINDOW).unwrap();
+    /// Sends the batches in one stream, checks that they arrive, and returns their compressed sizes.
+    fn send_batches(separates_tenants: bool, batches: Vec<Vec<ReplicaWrite>>) -> Vec<usize> {
+        let mut encoder = BatchEncoder::new(WINDOW, separates_tenants).unwrap();
         let mut decoder = BatchDecoder::new(WINDOW).unwrap();
+        let to_frame = |write: &ReplicaWrite| Arc::new(write_frames::frames(write.clone(), None).unwrap().remove(0));
         let mut sizes = Vec::new();
-        for payload in payloads {
-            let write = write_of(payload);
-            let prepared = prepare(&mut encoder, &write);
-            let batch = encoder.encode(vec![prepared]).unwrap();
-            assert!(decoder.decode(&batch).unwrap() == [(7, write)]);
+        for writes in batches {
+            let batch = encoder
+                .encode((0..).zip(writes.iter().map(to_frame)).collect())
+                .unwrap();
+            let mut decoded = decoder.decode(&batch).unwrap();
+            decoded.sort_by_key(|(id, _)| *id);
+            assert!(decoded == Vec::from_iter((0..).zip(writes)));
             sizes.push(batch.data.len());
         }
         sizes
+    }
+
+    fn send_all(payloads: Vec<Vec<u8>>) -> Vec<usize> {
+        send_batches(true, payloads.into_iter().map(|it| vec![write_of(it)]).collect())
+    }
+
+    #[test]
+    fn sizes_confirm_no_resource_or_span_of_a_separate_tenant() {
+        let write = |tenant, seed| ReplicaWrite {
+            tenant: TenantId(tenant),
+            ..write_of(resource_spans(seed, &noise(seed + 100, 2_000)))
+        };
+        let sizes = |separates_tenants, guess| {
+            let mixed = vec![write(1, 7), write(2, guess), write(1, 7)];
+            let batches = vec![vec![write(1, 7)], vec![write(2, guess)], Vec::new(), mixed];
+            send_batches(separates_tenants, batches)
+        };
+        for (right, wrong) in sizes(true, 7).into_iter().zip(sizes(true, 8)) {
+            assert!(right.abs_diff(wrong) < 10, "{right} and {wrong}");
+        }
+        assert!(sizes(false, 7)[1] < 100 && sizes(false, 8)[1] > 3_000);
     }
 
     #[test]
@@ -287,10 +361,10 @@ mod tests {
     #[test]
     fn malformed_batches_are_rejected() {
         let error = |window, edit_write: fn(&mut StreamedWrite), edit_batch: fn(&mut WriteBatch)| {
-            let mut encoder = BatchEncoder::new(window).unwrap();
+            let mut encoder = BatchEncoder::new(window, false).unwrap();
             let mut write = prepare(&mut encoder, &write_of(resource_spans(1, b"spans")));
             edit_write(&mut write);
-            let mut batch = encoder.encode(vec![write]).unwrap();
+            let mut batch = encoder.compress(vec![(0, write)]).unwrap();
             edit_batch(&mut batch);
             let decoded = BatchDecoder::new(WINDOW).unwrap().decode(&batch);
             decoded.unwrap_err().message().to_owned()

@@ -1,5 +1,5 @@
-//! The write stream: one call that carries the writes of all tenants to a storage node, in batches that share a
-//! compression context. Each write has its own outcome.
+//! The write stream: one call that carries the writes of all tenants to a storage node, in compressed
+//! batches. Each write has its own outcome.
 //!
 //! The stream only saves work. Either side may end it at any time, and a write that is left without an outcome is sent
 //! again in a call of its own, which also reports why the node cannot be reached. That is safe because writes are

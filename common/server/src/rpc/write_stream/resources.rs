@@ -25,13 +25,15 @@ const RESOURCE_FIELD: u32 = 1;
 /// The resources that a sender has sent, with their numbers.
 #[derive(Default)]
 pub(super) struct SentResources {
-    numbers: HashMap<Box<[u8]>, u32>,
+    /// By compression context, because a reference shows in the size of a batch that two resources are equal.
+    numbers: HashMap<u64, HashMap<Box<[u8]>, u32>>,
+    count: u32,
     bytes: usize,
 }
 
 impl SentResources {
     /// Sets the payload of `write` to `otlp` without its resources. Bytes that are not valid OTLP are copied.
-    pub(super) fn cut(&mut self, otlp: &[u8], write: &mut StreamedWrite) {
+    pub(super) fn cut(&mut self, context: u64, otlp: &[u8], write: &mut StreamedWrite) {
         let mut payload = Vec::with_capacity(otlp.len());
         let mut copied = 0;
         let mut groups = ProtobufReader::new(otlp);
@@ -39,7 +41,7 @@ impl SentResources {
             let Some((resource, rest_of_group)) = group.bytes().ok().and_then(leading_resource) else {
                 continue;
             };
-            let Some(number) = self.number(resource, &mut write.new_resources) else {
+            let Some(number) = self.number(context, resource, &mut write.new_resources) else {
                 continue;
             };
             let end = otlp.len() - groups.remaining().len() - rest_of_group;
@@ -54,17 +56,18 @@ impl SentResources {
     }
 
     /// Returns the number of a resource, unless it stays in the payload. An unknown one is appended to `new`.
-    fn number(&mut self, resource: &[u8], new: &mut Vec<Bytes>) -> Option<u32> {
-        if let Some(number) = self.numbers.get(resource) {
+    fn number(&mut self, context: u64, resource: &[u8], new: &mut Vec<Bytes>) -> Option<u32> {
+        if let Some(number) = self.numbers.get(&context).and_then(|numbers| numbers.get(resource)) {
             return Some(*number);
         }
         let bytes = self.bytes + resource.len() + ENTRY_OVERHEAD_BYTES;
         if resource.len() < MIN_RESOURCE_BYTES || bytes > MAX_TABLE_BYTES {
             return None;
         }
-        let number = u32::try_from(self.numbers.len()).ok()?;
+        let number = self.count;
+        self.count += 1;
         self.bytes = bytes;
-        self.numbers.insert(resource.into(), number);
+        self.numbers.entry(context).or_default().insert(resource.into(), number);
         new.push(Bytes::copy_from_slice(resource));
         Some(number)
     }

@@ -1,0 +1,31 @@
+//! Tenants share blocks, so the exact size of a tenant's spans depends on the values of the others.
+
+use super::users::{TestUsers, bearer, owner, reader, sender};
+use super::{OWN_TENANT, client, corpus};
+use tests::process::ServerOptions;
+
+#[test]
+fn only_users_of_all_tenants_get_exact_sizes() {
+    let users = TestUsers::new();
+    let server = ServerOptions::default().flag(users.users_flag()).start();
+    client(&server, &sender()).send_otlp_json(&corpus::traces(&OWN_TENANT, 0..3));
+    let flushed = client(&server, &owner()).post("/internal/force_flush", "text/plain", b"");
+    assert_eq!(flushed.0, 200, "{}", flushed.1);
+
+    let sizes = |user| -> Vec<u64> {
+        let client = client(&server, &user).with_headers(&[("accountid", "1")]);
+        let usage = client.get_json("/select/usage?by=key");
+        let rows = usage["rows"].as_array().unwrap();
+        rows.iter().map(|row| row["bytes"].as_u64().unwrap()).collect()
+    };
+    let is_rounded = |bytes: &u64| bytes.is_multiple_of(4_096);
+    let restricted = sizes(reader());
+    assert!(
+        !restricted.is_empty() && restricted.iter().all(is_rounded),
+        "{restricted:?}"
+    );
+    assert!(!sizes(bearer("auditor")).iter().all(is_rounded));
+    let ingested = r#"vt_bytes_ingested_total{type="opentelemetry_traces_otlphttp_json"}"#;
+    let ingested = server.metric(ingested).unwrap() as u64;
+    assert!(ingested > 0 && is_rounded(&ingested), "{ingested}");
+}
