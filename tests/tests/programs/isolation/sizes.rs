@@ -1,6 +1,6 @@
 //! Tenants share blocks, so the exact size of a tenant's spans depends on the values of the others.
 
-use super::users::{TestUsers, bearer, owner, reader, sender};
+use super::users::{Headers, TestUsers, bearer, owner, reader, sender};
 use super::{OWN_TENANT, client, corpus};
 use tests::process::ServerOptions;
 
@@ -12,9 +12,9 @@ fn only_users_of_all_tenants_get_exact_sizes() {
     let flushed = client(&server, &owner()).post("/internal/force_flush", "text/plain", b"");
     assert_eq!(flushed.0, 200, "{}", flushed.1);
 
-    let sizes = |user| -> Vec<u64> {
-        let client = client(&server, &user).with_headers(&[("accountid", "1")]);
-        let usage = client.get_json("/select/usage?by=key");
+    let sizes = |mut user: Headers| -> Vec<u64> {
+        user.push(("accountid", "1".to_owned()));
+        let usage = client(&server, &user).get_json("/select/usage?by=key");
         let rows = usage["rows"].as_array().unwrap();
         rows.iter().map(|row| row["bytes"].as_u64().unwrap()).collect()
     };
