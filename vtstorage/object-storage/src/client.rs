@@ -9,7 +9,7 @@ pub(super) use retry::BucketRetryPolicy;
 
 use super::address::BucketAddress;
 use super::config::BucketConfig;
-use super::error::{BucketError, BucketRequestFailure};
+use super::error::{BucketError, BucketRequestFailure, names_missing_object};
 use super::format::ObjectPiece;
 use bytes::Bytes;
 use futures::TryStreamExt as _;
@@ -308,7 +308,21 @@ impl BucketClient {
         let path = Path::parse(name).map_err(|error| request_error(BucketRequestFailure::Other, error.to_string()))?;
         let timeout_factor = u32::try_from(1 + bytes / BYTES_PER_TIMEOUT).unwrap_or(u32::MAX);
         let limit = self.timeout.saturating_mul(timeout_factor);
-        let request = build_request(self.store.clone(), path);
+        let request = build_request(self.store.clone(), path.clone());
+        let store = self.store.clone();
+        let is_directory = matches!(self.address, BucketAddress::Directory(_));
+        // Returns `None` if the object does not exist. For a write or a listing, NotFound is about something else.
+        let request = async move {
+            match request.await {
+                Err(error @ object_store::Error::NotFound { .. }) if verb == READ || verb == DELETE => {
+                    let is_missing = is_directory
+                        || names_missing_object(&format_with_sources(&error))
+                        || is_unlisted(&*store, &path).await?;
+                    if is_missing { Ok(None) } else { Err(error) }
+                }
+                response => response.map(Some),
+            }
+        };
         self.record_request(verb);
         let started = Instant::now();
         let running = self
@@ -321,11 +335,7 @@ impl BucketClient {
             histogram!("vt_bucket_request_duration_seconds", "kind" => verb).record(started.elapsed());
         }
         let outcome = match outcome {
-            Ok(Ok(response)) => Ok(response),
-            // For a write or a listing, NotFound means that the bucket does not exist.
-            Ok(Err(object_store::Error::NotFound { .. })) if verb == READ || verb == DELETE => {
-                Err(BucketError::Missing(name.to_owned()))
-            }
+            Ok(Ok(response)) => response.ok_or_else(|| BucketError::Missing(name.to_owned())),
             Ok(Err(error)) => {
                 let message = format_with_sources(&error);
                 Err(request_error(BucketRequestFailure::from_message(&message), message))
@@ -364,6 +374,14 @@ impl BucketClient {
         let price = self.reads.cost_in_millionths() + self.writes.cost_in_millionths();
         counter!("vt_bucket_price_millionths_total").absolute(price as u64);
     }
+}
+
+/// True if the listing of its folder lacks the object. Status 404 alone proves nothing, because it can also come from a
+/// gateway, or be about the bucket.
+async fn is_unlisted(store: &dyn ObjectStore, path: &Path) -> object_store::Result<bool> {
+    let folder = path.as_ref().rsplit_once('/').map_or("", |(folder, _)| folder);
+    let listing = store.list_with_delimiter(Some(&Path::parse(folder)?)).await?;
+    Ok(listing.objects.iter().all(|object| object.location != *path))
 }
 
 /// Fails if the body is shorter than the server has announced. A truncated object is announced with its real length.

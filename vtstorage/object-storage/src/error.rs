@@ -36,6 +36,16 @@ const INTERRUPTION_MESSAGES: [&str; 9] = [
     "transport endpoint is not connected",
 ];
 
+/// The error codes with which S3, GCS and Azure say that an object does not exist.
+const MISSING_OBJECT_CODES: [&str; 2] = [">NoSuchKey<", ">BlobNotFound<"];
+/// Likewise for the bucket.
+const MISSING_BUCKET_CODES: [&str; 2] = [">NoSuchBucket<", ">ContainerNotFound<"];
+
+/// True if the message of an error has the store's own statement that the object does not exist.
+pub(super) fn names_missing_object(message: &str) -> bool {
+    MISSING_OBJECT_CODES.iter().any(|code| message.contains(code))
+}
+
 const TEMPORARY_ERROR_PREFIX: &str = "temporary error with ";
 
 /// A response whose body reports a temporary error, although its status does not.
@@ -104,6 +114,10 @@ impl BucketRequestFailure {
                 Self::WriteOnce
             }
             Some(status) if message.contains(TEMPORARY_ERROR_PREFIX) => Self::Temporary(status),
+            // A gateway sends this while it has no route to the store.
+            Some(status @ StatusCode::NOT_FOUND) if !MISSING_BUCKET_CODES.iter().any(|code| message.contains(code)) => {
+                Self::Temporary(status)
+            }
             Some(status) => Self::Status(status),
             None if INTERRUPTION_MESSAGES.iter().any(|known| text.contains(known)) => Self::Connection,
             None if is_write_once => Self::WriteOnce,

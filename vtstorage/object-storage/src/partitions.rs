@@ -47,7 +47,7 @@ impl BucketStore {
         self.client.put(&record, encode_partition_record(runs)?.into()).await?;
         needed.insert(record);
         let unreferenced = listed.difference(&needed).cloned().collect();
-        let deleted = self.delete_objects(unreferenced, writer.generation).await?;
+        let deleted = self.delete_objects(&folder, unreferenced, writer.generation).await?;
         // Another node may be writing a record right now. An abandoned one has no span data, so it can stay until the
         // partition is deleted.
         self.delete_unfinished(&folder, writer.generation, is_record).await?;
@@ -63,8 +63,8 @@ impl BucketStore {
         let listed = self.client.list_objects(&folder).await?.into_iter();
         // Delete the records first, so that no store adopts a partly deleted partition.
         let (records, rest) = listed.partition(|name| is_record(name));
-        self.delete_objects(records, writer.generation).await?;
-        self.delete_objects(rest, writer.generation).await?;
+        self.delete_objects(&folder, records, writer.generation).await?;
+        self.delete_objects(&folder, rest, writer.generation).await?;
         self.delete_unfinished(&folder, writer.generation, |_| false).await
     }
 
@@ -143,10 +143,17 @@ impl BucketStore {
         Ok(names)
     }
 
-    /// Deletes those of the named objects whose generation is at most `max_generation`.
-    async fn delete_objects(&self, mut names: Vec<String>, max_generation: u64) -> Result<usize, BucketError> {
+    /// Deletes those of the named objects in `folder` whose generation is at most `max_generation`.
+    async fn delete_objects(
+        &self,
+        folder: &str,
+        mut names: Vec<String>,
+        max_generation: u64,
+    ) -> Result<usize, BucketError> {
         names.retain(|name| has_generation_at_most(name, max_generation));
         let count = names.len();
+        // Another node may write a record again, but it has no span data.
+        let with_data: BTreeSet<String> = names.iter().filter(|name| !is_record(name)).cloned().collect();
         let client = self.client.clone();
         let deletions = stream::iter(names).map(move |name| {
             let client = client.clone();
@@ -157,7 +164,20 @@ impl BucketStore {
             .boxed()
             .try_collect::<()>()
             .await?;
-        Ok(count)
+        if with_data.is_empty() {
+            return Ok(count);
+        }
+        // An erasure relies on the deletion, and a gateway can confirm one that never reached the store.
+        let listed = self.client.list_objects(folder).await?;
+        match listed.into_iter().find(|name| with_data.contains(name)) {
+            None => Ok(count),
+            Some(name) => Err(BucketError::Request {
+                verb: "delete",
+                name,
+                cause: BucketRequestFailure::Other,
+                detail: "the object is still listed after its deletion".to_owned(),
+            }),
+        }
     }
 
     /// Calls [`remove_unfinished`] if the bucket is a directory.

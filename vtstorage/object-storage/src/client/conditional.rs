@@ -1,7 +1,8 @@
 //! Compare-and-swap on small objects: an object is replaced only if it has not changed since it was read.
 
 use super::{BucketClient, READ, WRITE, format_with_sources};
-use crate::error::{BucketError, BucketRequestFailure};
+use crate::error::{BucketError, BucketRequestFailure, names_missing_object};
+use axum::http::StatusCode;
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
@@ -126,8 +127,7 @@ impl BucketClient {
         let put = move |store: Arc<dyn ObjectStore>, path: Path| async move {
             match store.put_opts(&path, bytes.into(), mode.into()).await {
                 Ok(_) => Ok(PutOutcome::Written),
-                // Azure refuses with status 409, which the library reports as `AlreadyExists`.
-                Err(error) if is_write_once(&error) => Err(error),
+                Err(error) if only_resembles_conflict(&error) => Err(error),
                 Err(Precondition { .. }) => Ok(PutOutcome::PreconditionFailed),
                 Err(AlreadyExists { .. }) => Ok(PutOutcome::Conflict),
                 Err(NotImplemented { .. }) => Ok(PutOutcome::Unsupported),
@@ -169,6 +169,14 @@ impl BucketClient {
     }
 }
 
-fn is_write_once(error: &object_store::Error) -> bool {
-    BucketRequestFailure::from_message(&format_with_sources(error)) == BucketRequestFailure::WriteOnce
+/// The library reports Azure's refusal to replace a write-once object as `AlreadyExists`, and any status 404 as a failed
+/// precondition.
+fn only_resembles_conflict(error: &object_store::Error) -> bool {
+    use BucketRequestFailure::{Status, Temporary, WriteOnce};
+    let message = format_with_sources(error);
+    match BucketRequestFailure::from_message(&message) {
+        WriteOnce => true,
+        Status(StatusCode::NOT_FOUND) | Temporary(StatusCode::NOT_FOUND) => !names_missing_object(&message),
+        _ => false,
+    }
 }

@@ -298,6 +298,57 @@ async fn temporary_errors_are_retried_whatever_their_status() {
 }
 
 #[tokio::test]
+async fn an_object_is_missing_only_if_the_store_says_so() {
+    let cloud = CloudFixture::s3().await;
+    let bucket = cloud.open(&["--bucket.retryPeriod=0"]);
+    let client = &bucket.client;
+    let respond = |body, times| {
+        cloud.server.lock().fault = MockBucketFault::Response(StatusCode::NOT_FOUND, body, times);
+    };
+    client.put("folder/object", "content".into()).await.unwrap();
+    for (body, times, is_transient) in [
+        ("404 page not found", usize::MAX, true),
+        // The store is back when the folder is listed.
+        ("", 1, true),
+        ("<Error><Code>NoSuchBucket</Code></Error>", usize::MAX, false),
+    ] {
+        respond(body, times);
+        let read = client.get("folder/object", 0).await.unwrap_err();
+        respond(body, times);
+        let deletion = client.delete("folder/object".to_owned()).await.unwrap_err();
+        for error in [read, deletion] {
+            assert!(!error.is_loss() && error.is_transient() == is_transient, "{error}");
+        }
+    }
+
+    // Some stores send no error code.
+    respond("", 1);
+    assert!(client.get("folder/other", 0).await.unwrap_err().is_loss());
+
+    // It is no conflict with another writer either.
+    let current = bucket.get_versioned("folder/object").await.unwrap();
+    respond("", 2);
+    let replaced = bucket.put_if_unchanged("folder/object", "new".into(), current.as_ref());
+    assert!(replaced.await.unwrap());
+}
+
+#[tokio::test]
+async fn garbage_collection_fails_while_deleted_objects_remain() {
+    let cloud = CloudFixture::s3().await;
+    let runs = cloud.upload_days(1).await;
+    let bucket = cloud.open(&["--bucket.retryPeriod=0"]);
+    cloud.fixture.write(&bucket, TODAY, 1).await;
+    let writer = writer(1);
+    for status in [StatusCode::NOT_FOUND, StatusCode::NO_CONTENT] {
+        cloud.server.lock().fault = MockBucketFault::DroppedDeletions(status);
+        assert!(bucket.commit_partition(&writer, TODAY, &runs, &[]).await.is_err());
+        assert!(bucket.delete_partition(&writer, TODAY).await.is_err());
+    }
+    cloud.server.lock().fault = MockBucketFault::None;
+    assert_eq!(bucket.commit_partition(&writer, TODAY, &runs, &[]).await.unwrap(), 2);
+}
+
+#[tokio::test]
 async fn a_damaged_download_is_not_corruption() {
     let cloud = CloudFixture::s3().await;
     let runs = cloud.upload_days(1).await;

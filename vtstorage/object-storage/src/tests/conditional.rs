@@ -97,7 +97,7 @@ async fn serve(
     if method != Method::GET {
         object.write(&headers, body)
     } else if object.version == 0 {
-        StatusCode::NOT_FOUND.into_response()
+        (StatusCode::NOT_FOUND, "<Error><Code>NoSuchKey</Code></Error>").into_response()
     } else {
         (object.headers(), object.content.clone()).into_response()
     }

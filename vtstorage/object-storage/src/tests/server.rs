@@ -29,6 +29,8 @@ pub(super) enum MockBucketFault {
     ShortRead,
     /// Responds with this status and body to this many requests.
     Response(StatusCode, &'static str, usize),
+    /// Deletions get this status, and delete nothing.
+    DroppedDeletions(StatusCode),
     /// The next read has wrong bytes.
     DamagedRead,
 }
@@ -99,6 +101,7 @@ impl MockBucketState {
                 self.fault = MockBucketFault::Response(status, body, remaining - 1);
                 (status, body).into_response()
             }
+            (MockBucketFault::DroppedDeletions(status), &Method::DELETE) => status.into_response(),
             (MockBucketFault::Forbidden, _) => {
                 (StatusCode::FORBIDDEN, "<Error>the key of the operator</Error>").into_response()
             }
@@ -135,7 +138,7 @@ impl MockBucketState {
 
     fn get(&mut self, name: &str, range: Option<&str>) -> Response {
         let Ok(mut object) = fs::read(self.folder.join(name)) else {
-            return StatusCode::NOT_FOUND.into_response();
+            return (StatusCode::NOT_FOUND, "<Error><Code>NoSuchKey</Code></Error>").into_response();
         };
         if self.fault == MockBucketFault::DamagedRead {
             self.fault = MockBucketFault::None;

@@ -46,7 +46,7 @@ async fn serve(
     let headers = [("etag", "\"1\""), ("last-modified", "Sun, 20 Dec 2026 12:00:00 GMT")];
     match (method, bucket.objects.get(key).cloned()) {
         (Method::GET, Some(content)) => (headers, content).into_response(),
-        (Method::GET, None) => StatusCode::NOT_FOUND.into_response(),
+        (Method::GET, None) => (StatusCode::NOT_FOUND, "<Code>NoSuchKey</Code>").into_response(),
         (Method::PUT, None) if !bucket.is_read_only => {
             bucket.objects.insert(key.to_owned(), body);
             headers.into_response()
