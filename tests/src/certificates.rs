@@ -74,14 +74,32 @@ impl TestAuthority {
     /// Like `issue`, but for the given host names and addresses.
     pub fn issue_for(&self, hosts: &[&str], dir: &Path, name: &str, validity: CertificateValidity) -> CertificateFiles {
         let hosts: Vec<String> = hosts.iter().map(ToString::to_string).collect();
-        let mut params = CertificateParams::new(hosts).expect("parameters");
-        if let CertificateValidity::Expired = validity {
-            params.not_before = date_time_ymd(2020, 1, 1);
-            params.not_after = date_time_ymd(2020, 2, 1);
-        }
         let key = KeyPair::generate().expect("a key");
-        let certificate = params.signed_by(&key, &self.issuer).expect("a certificate");
-        let files = CertificateFiles {
+        let certificate = parameters(hosts, validity).signed_by(&key, &self.issuer);
+        CertificateFiles::write(dir, name, &certificate.expect("a certificate"), &key)
+    }
+}
+
+fn parameters(hosts: Vec<String>, validity: CertificateValidity) -> CertificateParams {
+    let mut params = CertificateParams::new(hosts).expect("parameters");
+    if let CertificateValidity::Expired = validity {
+        params.not_before = date_time_ymd(2020, 1, 1);
+        params.not_after = date_time_ymd(2020, 2, 1);
+    }
+    params
+}
+
+impl CertificateFiles {
+    /// Writes a self-signed certificate for 127.0.0.1. Like that of `openssl req -x509`, it is marked as a CA.
+    pub fn self_signed(dir: &Path, name: &str, validity: CertificateValidity) -> Self {
+        let mut params = parameters(vec!["127.0.0.1".to_owned()], validity);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let key = KeyPair::generate().expect("a key");
+        Self::write(dir, name, &params.self_signed(&key).expect("a certificate"), &key)
+    }
+
+    fn write(dir: &Path, name: &str, certificate: &rcgen::Certificate, key: &KeyPair) -> Self {
+        let files = Self {
             certificate: dir.join(format!("{name}.crt")),
             key: dir.join(format!("{name}.key")),
         };

@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use common_base::config::redact_secrets;
+use common_base::tls::TrustedCertificates;
 use common_model::time::UnixNanos;
 use common_server::blocking_client::build_agent;
 use common_server::forward_proxy::{ForwardProxy, ProxyRules, proxy_note};
@@ -10,11 +11,8 @@ use common_server::reverse_proxy::{BODY_LIMIT_ADVICE, MAX_SPLIT_BODY_BYTES};
 use jiff::fmt::rfc2822::DateTimeParser;
 use percent_encoding::percent_decode_str;
 use std::io::Read as _;
-use std::sync::Arc;
 use std::time::Duration;
-use tokio_rustls::rustls::crypto::ring::default_provider;
 use ureq::Agent;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use url::Url;
 
 /// Upper limit for the delay that a server requests with `Retry-After`.
@@ -63,22 +61,24 @@ impl HttpEndpoint {
     /// Creates a client whose requests take at most `timeout`.
     pub(crate) fn new(mut url: Url, flag: &'static str, timeout: Duration) -> Self {
         let proxy = ProxyRules::from_environment().proxy_for(url.as_str());
-        let mut config = Agent::config_builder()
+        let config = Agent::config_builder()
             .proxy(proxy.map(ForwardProxy::to_ureq))
             .timeout_global(Some(timeout))
             // The agent would follow a redirect with a GET request, without the body.
             .max_redirects(0)
             .http_status_as_error(false);
-        if url.scheme() == "https" || proxy.is_some_and(ForwardProxy::uses_tls) {
-            config = config.tls_config(system_tls());
-        }
+        let trusted = if url.scheme() == "https" || proxy.is_some_and(ForwardProxy::uses_tls) {
+            TrustedCertificates::from_system()
+        } else {
+            TrustedCertificates::default()
+        };
         let redacted_url = redact_secrets(url.as_str());
         let credentials = basic_auth_header(&url);
         // Remove the credentials, which the agent would send without percent-decoding them. This only fails for URLs
         // without a host.
         let _ = url.set_username("").and_then(|()| url.set_password(None));
         Self {
-            agent: build_agent(config.build()),
+            agent: build_agent(config.build(), trusted),
             url: url.into(),
             redacted_url,
             credentials,
@@ -205,20 +205,6 @@ fn parse_retry_after(retry_after: &str, now: UnixNanos) -> Option<Duration> {
     let date = DateTimeParser::new().parse_timestamp(retry_after).ok()?;
     let date = u64::try_from(date.as_nanosecond()).ok()?;
     Some(Duration::from_nanos(date.saturating_sub(now.0)))
-}
-
-/// Returns a TLS configuration that trusts the system's root certificates.
-fn system_tls() -> TlsConfig {
-    let found = rustls_native_certs::load_native_certs();
-    let certificates: Vec<Certificate<'static>> = found
-        .certs
-        .iter()
-        .map(|certificate| Certificate::from_der(certificate).to_owned())
-        .collect();
-    TlsConfig::builder()
-        .root_certs(RootCerts::new_with_certs(&certificates))
-        .unversioned_rustls_crypto_provider(Arc::new(default_provider()))
-        .build()
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 use ureq::ProxyProtocol;
 
 /// The exclusion list that matches every host. The matcher applies `*` only to names.
-pub const ALL_HOSTS: &str = "*,0.0.0.0/0,::/0";
+const ALL_HOSTS: &str = "*,0.0.0.0/0,::/0";
 
 /// An HTTP or HTTPS proxy. It is displayed without its credentials.
 #[derive(Clone, PartialEq, Eq)]

@@ -2,8 +2,9 @@
 //! and certificate rotation at run time.
 
 use axum::Router;
-use common_base::tls::{StorageNodeTlsConfig, TlsConfig};
+use common_base::tls::{StorageNodeTlsConfig, TlsConfig, TrustedCertificates};
 use common_plan::contract::QueryError;
+use common_server::blocking_client::build_agent;
 use common_server::http::{ConnectionLimits, HttpApp, HttpListener, ServerLifecycle, serve};
 use common_server::rpc::{NodeCredentials, StorageNodeClient, status, with_auth};
 use std::fs;
@@ -13,7 +14,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tests::certificates::{CertificateFiles, CertificateValidity, TestAuthority};
-use tests::process::TEST_TIMEOUT;
+use tests::process::{ServerOptions, TEST_TIMEOUT};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
@@ -124,6 +125,71 @@ async fn a_certificate_of_the_authority_is_trusted() {
         ..fixture.client()
     };
     assert!(is_reached(&call(addr, &named).await));
+}
+
+#[tokio::test]
+async fn a_self_signed_certificate_is_accepted_only_if_it_is_trusted_and_valid() {
+    let dir = tempfile::tempdir().unwrap();
+    let create = |name, validity| CertificateFiles::self_signed(dir.path(), name, validity);
+    let own = create("own", CertificateValidity::Valid);
+    let other = create("other", CertificateValidity::Valid);
+    let expired = create("expired", CertificateValidity::Expired);
+    let client = |identity: &CertificateFiles| StorageNodeTlsConfig {
+        storage_node_tls_cert_file: Some(identity.certificate.clone()),
+        storage_node_tls_key_file: Some(identity.key.clone()),
+        ..client_config(&own.certificate)
+    };
+    let addr = start(&server_config(&own), Some(&own.certificate)).await;
+    assert!(is_reached(&call(addr, &client(&own)).await));
+    assert!(!is_reached(&call(addr, &client(&other)).await));
+
+    let other_name = StorageNodeTlsConfig {
+        storage_node_tls_server_name: Some("vt.example".to_owned()),
+        ..client(&own)
+    };
+    let expired_addr = start(&server_config(&expired), None).await;
+    for (addr, client, expected) in [
+        (addr, client_config(&other.certificate), "UnknownIssuer"),
+        (addr, other_name, "not valid for name"),
+        (expired_addr, client_config(&expired.certificate), "expired"),
+    ] {
+        let message = error_message(&call(addr, &client).await);
+        assert!(message.contains(expected), "{message}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_clients_of_other_systems_accept_a_trusted_self_signed_certificate() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = CertificateFiles::self_signed(dir.path(), "own", CertificateValidity::Valid);
+    let other = CertificateFiles::self_signed(dir.path(), "other", CertificateValidity::Valid);
+    let listener = HttpListener {
+        tcp: TcpListener::bind("127.0.0.1:0").await.unwrap(),
+        tls: server_config(&files).server(None).unwrap(),
+    };
+    let url = format!("https://{}", listener.tcp.local_addr().unwrap());
+    let app = HttpApp::bare(Router::new().fallback(async || (axum::http::StatusCode::FORBIDDEN, "reached")));
+    let limits = ConnectionLimits::DEFAULT;
+    tokio::spawn(serve("test", listener, app, ServerLifecycle::new(), limits));
+
+    for (trusted, expected) in [(&files, "403"), (&other, "UnknownIssuer")] {
+        // Single sign-on, Alertmanager and remote write
+        let certificates = TrustedCertificates::from_file(&trusted.certificate).unwrap();
+        let agent = build_agent(ureq::Agent::config_builder().proxy(None).build(), certificates);
+        let error = agent.get(&url).call().unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+
+        let bucket_client = ServerOptions::default()
+            .flag("--storage.restoreFrom=s3://backups/monday")
+            .flag(format!("--backup.endpoint={url}"))
+            .flag("--backup.retryPeriod=0")
+            .env("AWS_ACCESS_KEY_ID", "made-up")
+            .env("AWS_SECRET_ACCESS_KEY", "made-up")
+            .env("NO_PROXY", "*")
+            .env("SSL_CERT_FILE", &trusted.certificate)
+            .run();
+        assert!(bucket_client.stderr.contains(expected), "{bucket_client:?}");
+    }
 }
 
 #[tokio::test]

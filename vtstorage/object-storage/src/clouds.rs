@@ -1,7 +1,7 @@
 //! Builds the clients for S3, GCS and Azure, with their credentials.
 
+mod http;
 mod proxies;
-mod resolver;
 mod responses;
 mod settings;
 #[cfg(test)]
@@ -83,8 +83,6 @@ fn build(
     settings: &[CloudSetting],
     config: &BucketConfig,
 ) -> Result<Arc<dyn ObjectStore>, BucketError> {
-    // The HTTP client uses the process-wide crypto provider. This call fails harmlessly if one is already installed.
-    let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
     let retry = RetryConfig {
         max_retries: HTTP_CLIENT_RETRIES,
         retry_timeout: config.bucket_timeout.as_duration(),

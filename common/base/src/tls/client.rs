@@ -1,7 +1,8 @@
 //! The client side of TLS connections.
 
 use super::TlsError;
-use super::pem::{self, CertKeyPaths};
+use super::pem::CertKeyPaths;
+use super::trust::{TrustedCertificates, client_builder};
 use super::versions::crypto_provider;
 use crate::dns;
 use crate::reload::HotReloaded;
@@ -15,12 +16,9 @@ use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::client::WebPkiServerVerifier;
-use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use tokio_rustls::rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::sign::SingleCertAndKey;
-use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, InvalidMessage, SignatureScheme};
+use tokio_rustls::rustls::{ClientConfig, Error, InvalidMessage};
 
 /// The certificates that a client trusts and presents.
 #[derive(Clone, Debug)]
@@ -160,25 +158,19 @@ fn describe_error(error: &io::Error) -> String {
 
 impl ClientTlsSettings {
     fn read(&self) -> Result<ClientConfig, TlsError> {
-        let provider = crypto_provider(&[]);
-        let builder = ClientConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions()?;
-        let builder = if self.skip_verify {
-            builder
-                .dangerous()
-                .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate(provider.clone())))
-        } else {
-            let roots = match &self.ca_file {
-                Some(path) => pem::read_ca_certificates(path)?,
-                None => pem::system_ca_certificates(self.ca_flag)?,
-            };
-            let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone());
-            let verifier = verifier.build().map_err(|error| TlsError::Flags(error.to_string()))?;
-            builder.with_webpki_verifier(verifier)
+        let trusted = match &self.ca_file {
+            _ if self.skip_verify => None,
+            Some(path) => Some(TrustedCertificates::from_file(path)?),
+            None => Some(TrustedCertificates::from_system()),
         };
+        if trusted.as_ref().is_some_and(TrustedCertificates::is_empty) {
+            return Err(TlsError::NoSystemCas(self.ca_flag));
+        }
+        let builder = client_builder(trusted)?;
         let mut config = match &self.identity {
             None => builder.with_no_client_auth(),
             Some(pair) => {
-                let pair = pair.read(&provider)?;
+                let pair = pair.read(&crypto_provider(&[]))?;
                 builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(pair)))
             }
         };
@@ -187,44 +179,5 @@ impl ClientTlsSettings {
             config.alpn_protocols.push(b"http/1.1".to_vec());
         }
         Ok(config)
-    }
-}
-
-/// Accepts any certificate, as long as the peer has its private key.
-#[derive(Debug)]
-struct AcceptAnyCertificate(Arc<CryptoProvider>);
-
-impl ServerCertVerifier for AcceptAnyCertificate {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, cert, dss, &self.0.signature_verification_algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, cert, dss, &self.0.signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.signature_verification_algorithms.supported_schemes()
     }
 }

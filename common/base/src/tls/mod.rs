@@ -6,9 +6,11 @@ mod config;
 mod error;
 mod pem;
 mod server;
+mod trust;
 mod versions;
 
 pub use client::ClientTls;
 pub use config::{CallerTlsConfig, InternalTlsConfig, OtlpGrpcTlsConfig, StorageNodeTlsConfig, TlsConfig};
 pub use error::TlsError;
 pub use server::{ServerTls, VerifiedClient};
+pub use trust::{TrustedCertificates, client_config};

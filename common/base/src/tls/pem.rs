@@ -3,7 +3,6 @@
 use super::TlsError;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::pem::{Error as PemError, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -47,38 +46,7 @@ impl CertKeyPaths {
     }
 }
 
-/// Reads the CA certificates in a file.
-///
-/// # Errors
-/// Fails if the file is unreadable or contains no usable CA certificate.
-pub(super) fn read_ca_certificates(path: &Path) -> Result<RootCertStore, TlsError> {
-    let mut roots = RootCertStore::empty();
-    for certificate in read_certificates(path)? {
-        roots.add(certificate).map_err(|error| TlsError::BadCertificate {
-            path: path.to_owned(),
-            reason: error.to_string(),
-        })?;
-    }
-    Ok(roots)
-}
-
-/// Loads the CA certificates that the system trusts. `flag` is the flag that the error suggests as an alternative.
-///
-/// # Errors
-/// Fails if the system has none.
-pub(super) fn system_ca_certificates(flag: &'static str) -> Result<RootCertStore, TlsError> {
-    let found = rustls_native_certs::load_native_certs();
-    for error in &found.errors {
-        tracing::warn!(%error, "cannot read some of the system's certificates");
-    }
-    let mut roots = RootCertStore::empty();
-    match roots.add_parsable_certificates(found.certs) {
-        (0, _) => Err(TlsError::NoSystemCas(flag)),
-        _ => Ok(roots),
-    }
-}
-
-fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(super) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let bytes = read(path)?;
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&bytes).collect();
     match chain {

@@ -1,7 +1,8 @@
 //! The server side of TLS connections.
 
 use super::TlsError;
-use super::pem::{self, CertKeyPaths};
+use super::pem::CertKeyPaths;
+use super::trust::ClientVerifier;
 use super::versions::{CipherSuite, MinTlsVersion, crypto_provider};
 use crate::reload::HotReloaded;
 use std::io;
@@ -12,7 +13,8 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
-use tokio_rustls::rustls::server::{NoClientAuth, WebPkiClientVerifier};
+use tokio_rustls::rustls::server::NoClientAuth;
+use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::sign::SingleCertAndKey;
 use tokio_rustls::server::TlsStream;
 
@@ -90,18 +92,9 @@ impl ServerTlsSettings {
     fn read(&self) -> Result<ServerConfig, TlsError> {
         let provider = crypto_provider(&self.suites);
         let pair = self.identity.read(&provider)?;
-        let client_verifier = match &self.client_ca_file {
+        let client_verifier: Arc<dyn ClientCertVerifier> = match &self.client_ca_file {
             None => Arc::new(NoClientAuth),
-            Some(path) => WebPkiClientVerifier::builder_with_provider(
-                Arc::new(pem::read_ca_certificates(path)?),
-                provider.clone(),
-            )
-            .allow_unauthenticated()
-            .build()
-            .map_err(|error| TlsError::BadCertificate {
-                path: path.clone(),
-                reason: error.to_string(),
-            })?,
+            Some(path) => Arc::new(ClientVerifier::from_file(path)?),
         };
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(self.min_version.versions())?

@@ -4,11 +4,12 @@ use crate::import::ImportArguments;
 use crate::import::session::print;
 use crate::requests::format_error_chain;
 use common_base::dns;
+use common_base::tls::{TlsError, TrustedCertificates, client_config};
 use common_server::forward_proxy::{ForwardProxy, ProxyRules, proxy_note};
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::{ACCEPT, HeaderMap, HeaderName, HeaderValue};
 use reqwest::redirect::Policy;
-use reqwest::{Certificate, Client, Proxy, Url};
+use reqwest::{Client, Proxy, Url};
 use serde::de::DeserializeOwned;
 use std::cell::Cell;
 use std::fmt::Display;
@@ -28,6 +29,8 @@ const MAX_ERROR_CHARS: usize = 300;
 pub(crate) enum SourceError {
     #[error("{0:?}: {1}")]
     File(PathBuf, io::Error),
+    #[error(transparent)]
+    Tls(#[from] TlsError),
     #[error("--sourceHeader must have the form 'Name: value'")]
     InvalidHeader,
     #[error("cannot set up the HTTP client: {}", format_error_chain(.0))]
@@ -96,8 +99,6 @@ impl Resolve for SharedResolver {
 
 impl SourceClient {
     pub(super) fn new(url: &Url, arguments: &ImportArguments) -> Result<Self, SourceError> {
-        // This fails harmlessly if a provider is already installed.
-        let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
         let mut builder = Client::builder()
             .default_headers(parse_headers(&arguments.source_headers)?)
             .redirect(Policy::none())
@@ -109,12 +110,16 @@ impl SourceClient {
             Some(proxy) => builder.proxy(Proxy::all(proxy.secret_url()).map_err(SourceError::Setup)?),
             None => builder.no_proxy(),
         };
-        if let Some(path) = &arguments.source_ca_file {
-            builder = builder.tls_certs_only(read_certificates(path)?);
-        } else if url.scheme() == "http" && !proxy.is_some_and(ForwardProxy::uses_tls) {
-            // Loading the system's CAs fails in a container that has none.
-            builder = builder.tls_certs_only([]);
-        }
+        let trusted = match &arguments.source_ca_file {
+            Some(path) => TrustedCertificates::from_file(path)?,
+            None if url.scheme() == "https" || proxy.is_some_and(ForwardProxy::uses_tls) => {
+                TrustedCertificates::from_system()
+            }
+            None => TrustedCertificates::default(),
+        };
+        let mut tls = client_config(Some(trusted))?;
+        tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        builder = builder.tls_backend_preconfigured(tls);
         Ok(Self {
             http: builder.build().map_err(SourceError::Setup)?,
             url: url.clone(),
@@ -236,15 +241,4 @@ fn parse_headers(arguments: &[String]) -> Result<HeaderMap, SourceError> {
 
 fn read_text(path: &Path) -> Result<String, SourceError> {
     common_model::text::read(path).map_err(|error| SourceError::File(path.to_owned(), error))
-}
-
-fn read_certificates(path: &Path) -> Result<Vec<Certificate>, SourceError> {
-    let certificates = Certificate::from_pem_bundle(read_text(path)?.as_bytes()).unwrap_or_default();
-    if certificates.is_empty() {
-        return Err(SourceError::File(
-            path.to_owned(),
-            io::Error::other("no valid PEM certificate"),
-        ));
-    }
-    Ok(certificates)
 }

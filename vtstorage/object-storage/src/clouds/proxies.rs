@@ -1,13 +1,9 @@
 //! Sends each request through the proxy that [`ProxyRules`] selects. The client library would apply its own rules.
 
-use common_server::forward_proxy::{ALL_HOSTS, ForwardProxy, ProxyRules};
-use object_store::client::{
-    HttpClient, HttpConnector as _, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
-};
+use super::http;
+use common_server::forward_proxy::{ForwardProxy, ProxyRules};
+use object_store::client::{HttpClient, HttpError, HttpRequest, HttpResponse, HttpService};
 use object_store::{ClientConfigKey, ClientOptions};
-
-/// The library reads the environment unless it is given a proxy. So the direct client gets one that excludes all hosts.
-const UNUSED_PROXY: &str = "http://unused.invalid";
 
 #[derive(Debug, thiserror::Error)]
 #[error("request through {proxy} failed")]
@@ -26,18 +22,15 @@ struct ProxyRouter {
 
 /// Creates a client that follows `rules`, unless a setting such as `AWS_PROXY_URL` names a proxy.
 pub(super) fn connect(options: &ClientOptions, rules: &'static ProxyRules) -> object_store::Result<HttpClient> {
-    let connector = ReqwestConnector::default();
+    let direct = http::connect(options)?;
     if options.get_config_value(&ClientConfigKey::ProxyUrl).is_some() {
-        return connector.connect(options);
+        return Ok(direct);
     }
-    let connect_through = |url: &str, exclusions: &str| {
-        connector.connect(&options.clone().with_proxy_url(url).with_proxy_excludes(exclusions))
-    };
     let mut proxied = Vec::new();
     for proxy in rules.proxies() {
-        proxied.push((proxy, connect_through(&proxy.secret_url(), "")?));
+        let options = options.clone().with_proxy_url(proxy.secret_url());
+        proxied.push((proxy, http::connect(&options.with_proxy_excludes(""))?));
     }
-    let direct = connect_through(UNUSED_PROXY, ALL_HOSTS)?;
     Ok(HttpClient::new(ProxyRouter { rules, direct, proxied }))
 }
 
@@ -71,7 +64,6 @@ mod tests {
     }
 
     async fn get(url: &str, proxy: &str, no_proxy: &str) -> Result<String, HttpError> {
-        let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
         let rules = ProxyRules::from_variables(|name| match name {
             "ALL_PROXY" => Some(format!("http://ann:secret@{proxy}")),
             "NO_PROXY" => Some(no_proxy.to_owned()),

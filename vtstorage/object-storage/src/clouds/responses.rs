@@ -5,7 +5,6 @@
 //!
 //! Both become transport errors, which are retried.
 
-use super::resolver::with_shared_resolver;
 use crate::error::TemporaryErrorResponse;
 use axum::http::header::ETAG;
 use common_base::rpc_status::media_type;
@@ -62,7 +61,7 @@ pub(super) struct ResponseGuardConnector;
 
 impl HttpConnector for ResponseGuardConnector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let client = super::proxies::connect(&with_shared_resolver(options), ProxyRules::from_environment())?;
+        let client = super::proxies::connect(options, ProxyRules::from_environment())?;
         Ok(HttpClient::new(ResponseGuard(client)))
     }
 }

@@ -8,15 +8,13 @@ use crate::forward_proxy::{ForwardProxy, ProxyRules, proxy_note};
 use common_base::config::redact_secrets;
 use common_base::dns;
 use common_base::telemetry::LogThrottle;
+use common_base::tls::TrustedCertificates;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
-use tokio_rustls::rustls::crypto::ring::default_provider;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use ureq::http::Response;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::{Agent, Body};
 use url::{Host, Url};
 
@@ -64,16 +62,19 @@ impl TrustSettings {
     /// Fails if the CA file is unreadable or invalid.
     pub fn agent(&self, url: &Url, timeout: Duration) -> Result<Agent, UsersFileError> {
         let proxy = Self::proxy_for(url);
-        let mut config = Agent::config_builder()
+        let config = Agent::config_builder()
             .proxy(proxy.map(ForwardProxy::to_ureq))
             .timeout_global(Some(timeout))
             .max_redirects(0)
             .http_status_as_error(false)
             .user_agent(concat!("vt/", env!("CARGO_PKG_VERSION")));
-        if url.scheme() == "https" || proxy.is_some_and(ForwardProxy::uses_tls) {
-            config = config.tls_config(self.tls()?);
-        }
-        Ok(build_agent(config.build()))
+        let uses_tls = url.scheme() == "https" || proxy.is_some_and(ForwardProxy::uses_tls);
+        let trusted = match &self.ca_file {
+            _ if !uses_tls => TrustedCertificates::default(),
+            Some(path) => TrustedCertificates::from_parsable(read_ca_certificates(path)?),
+            None => TrustedCertificates::from_system(),
+        };
+        Ok(build_agent(config.build(), trusted))
     }
 
     /// Returns the proxy for requests to `url`. Loopback has none: it may use plain HTTP only because its requests never
@@ -81,18 +82,6 @@ impl TrustSettings {
     pub fn proxy_for(url: &Url) -> Option<&'static ForwardProxy> {
         let proxy = ProxyRules::from_environment().proxy_for(url.as_str());
         proxy.filter(|_| !is_loopback(url))
-    }
-
-    fn tls(&self) -> Result<TlsConfig, UsersFileError> {
-        let found = match &self.ca_file {
-            Some(path) => read_ca_certificates(path)?,
-            None => rustls_native_certs::load_native_certs().certs,
-        };
-        let roots: Vec<_> = found.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
-        let config = TlsConfig::builder().root_certs(RootCerts::new_with_certs(&roots));
-        Ok(config
-            .unversioned_rustls_crypto_provider(Arc::new(default_provider()))
-            .build())
     }
 }
 
