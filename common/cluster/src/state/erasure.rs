@@ -1,6 +1,6 @@
 //! Replicated erasure requests. They also serve as the audit record, so they contain none of the erased data.
 
-use crate::NodeId;
+use crate::{ClusterState, NodeId};
 use common_model::date::Date;
 use common_model::erasure::ErasureTarget;
 use common_model::ids::TenantId;
@@ -35,7 +35,8 @@ pub struct ErasureRequest {
     pub spans: u64,
     /// The days on which these spans start.
     pub days: BTreeSet<Date>,
-    /// The other deployments, such as `member eu`, in which the filter could not be evaluated.
+    /// The other deployments, such as `member eu`, in which the filter could not be evaluated. Since 0.8.0, the filter
+    /// fails instead.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unsearched: BTreeSet<String>,
 }
@@ -111,5 +112,15 @@ impl ErasureRegistry {
 
     pub fn active(&self) -> impl Iterator<Item = &ErasureRecord> {
         self.0.iter().filter(|erasure| erasure.is_active())
+    }
+}
+
+impl ClusterState {
+    /// True if the other nodes have finished an erasure that this one has not. If it is cut off from them, it does not
+    /// know that itself.
+    pub fn is_behind_on_erasures(&self, node: NodeId) -> bool {
+        let is_overdue =
+            |erasure: &ErasureRecord| erasure.stage == ErasureStage::Done && !erasure.done_by.contains(&node);
+        self.behind_on_erasures.contains(&node) || self.erasures.0.iter().any(is_overdue)
     }
 }

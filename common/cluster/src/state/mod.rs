@@ -215,6 +215,9 @@ pub struct ClusterState {
     #[serde(default)]
     #[serde(rename = "reunited")]
     pub rejoined_branches: BTreeSet<ClusterId>,
+    /// Only set on insert and select nodes, which do not receive `erasures`. Use [`Self::is_behind_on_erasures`].
+    #[serde(skip)]
+    pub behind_on_erasures: BTreeSet<NodeId>,
     /// Only visible to storage nodes.
     #[serde(default)]
     pub members_key: Option<MembersKeyState>,
@@ -272,6 +275,7 @@ impl ClusterState {
             remote_write_lease: RemoteWriteLease::default(),
             recovery_epoch: Epoch(0),
             rejoined_branches: BTreeSet::new(),
+            behind_on_erasures: BTreeSet::new(),
             members_key: None,
             erasures: Arc::default(),
             tenants: Arc::default(),

@@ -74,6 +74,7 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         remote_write_lease: lease,
         recovery_epoch: _,
         rejoined_branches: _,
+        behind_on_erasures: _,
         // Never sent, because anyone can request the state if no secret is configured.
         members_key: _,
         erasures: _,
@@ -101,7 +102,10 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
             slots: (*slots).into(),
             retention_seconds: *retention_seconds,
         }),
-        members: members.values().map(member_to_proto).collect(),
+        members: members
+            .values()
+            .map(|member| member_to_proto(member, state.is_behind_on_erasures(member.id)))
+            .collect(),
         placement: placement
             .slots
             .iter()
@@ -128,7 +132,7 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
     }
 }
 
-fn member_to_proto(member: &ClusterMember) -> proto::Member {
+fn member_to_proto(member: &ClusterMember, behind_on_erasures: bool) -> proto::Member {
     let ClusterMember {
         id,
         addr,
@@ -160,6 +164,7 @@ fn member_to_proto(member: &ClusterMember) -> proto::Member {
         generation: *generation,
         full: *full,
         stopped: *stopped,
+        behind_on_erasures,
         slow_writes: slowness.is_slow(NodeOperation::Write),
         slow_reads: slowness.is_slow(NodeOperation::Read),
         bypass: slowness.active_bypass().map(|bypass| proto::WriteBypass {
@@ -183,6 +188,8 @@ fn history_to_proto(history: &[PlacementEntry]) -> proto::SlotHistory {
 
 fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFrameError> {
     let settings = state.settings.ok_or(StateFrameError::NoSettings)?;
+    let behind = state.members.iter().filter(|member| member.behind_on_erasures);
+    let behind_on_erasures = behind.map(|member| NodeId(member.id)).collect();
     let members = state
         .members
         .into_iter()
@@ -214,6 +221,7 @@ fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFra
         remote_write_lease: state.duty.map(lease_from_proto).unwrap_or_default(),
         recovery_epoch: Epoch(0),
         rejoined_branches: Default::default(),
+        behind_on_erasures,
         members_key: None,
         erasures: Default::default(),
         backup_owner: Default::default(),

@@ -404,7 +404,9 @@ impl ExtentReader {
         // headers.
         context.caveats().mark_partial_with_cause(&cause);
         let non_stale_reads = self.plan_non_stale_reads(state, &pending);
-        let stale_reads = self.plan_node_reads(state, &non_stale_reads.missing, |id| self.can_query(&pending, id));
+        let stale_reads = self.plan_node_reads(state, &non_stale_reads.missing, |id| {
+            self.can_query(state, &pending, id)
+        });
         for (id, extent) in non_stale_reads.nodes.into_iter().chain(stale_reads.nodes) {
             self.spawn_attempt(state, id, pending.with_extent(extent), LastResort(true));
         }
@@ -435,14 +437,15 @@ impl ExtentReader {
     /// and only lack a leader to confirm it.
     fn plan_non_stale_reads(&self, state: &ClusterState, pending: &PendingExtent) -> ReadPlan {
         self.plan_node_reads(state, &pending.extent, |id| {
-            self.can_query(pending, id) && state.in_sync(id)
+            self.can_query(state, pending, id) && state.in_sync(id)
         })
     }
 
-    /// True if the node can be queried at all, whether or not it is in sync.
-    fn can_query(&self, pending: &PendingExtent, id: NodeId) -> bool {
+    /// True if the node can be queried at all, whether or not it is in sync. A partial result may lack spans, but must
+    /// not have erased ones.
+    fn can_query(&self, state: &ClusterState, pending: &PendingExtent, id: NodeId) -> bool {
         let has_failed = pending.unreachable.contains(&id) || pending.failed.contains(&id);
-        !has_failed && self.fanout.health.liveness(id) != NodeLiveness::Dead
+        !has_failed && !state.is_behind_on_erasures(id) && self.fanout.health.liveness(id) != NodeLiveness::Dead
     }
 
     /// True if a node that holds part of the extent may be usable soon: it is only suspected, or it failed this read

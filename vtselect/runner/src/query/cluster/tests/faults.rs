@@ -138,6 +138,17 @@ async fn unreachable_data_causes_an_error_or_a_partial_result() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn node_that_is_behind_on_erasures_is_no_last_resort() {
+    let mut fixture = FanoutFixture::new(FakeQueryCluster::new(2, 1, |_, _| vec![1, 2]));
+    fixture.fill(1);
+    fixture.cluster.mark_stale(2);
+    fixture.cluster.state.lock().behind_on_erasures = [common_cluster::NodeId(2)].into();
+    fixture.cluster.set_fault(1, FakeNodeFault::ConnectionRefused);
+    let (result, partial) = fixture.query(&rows(), true).await.unwrap();
+    assert!(partial && span_occurrences(&result).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
 async fn stale_node_is_queried_only_as_a_last_resort() {
     let mut fixture = FanoutFixture::new(FakeQueryCluster::new(2, 1, |_, _| vec![1, 2]));
     fixture.fill(1);
