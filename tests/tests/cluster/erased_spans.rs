@@ -3,6 +3,9 @@
 
 use super::secret::PlantedSecret;
 use super::{node_join, under_load};
+use common_model::erasure::{AttributeOwner, ErasureList, ErasureTarget, ListedSpan};
+use common_model::ids::{SpanId, TenantId, TraceId};
+use common_model::span::SpanKind;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Otlp;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message as _;
@@ -16,8 +19,6 @@ use tests::vtctl::{vtctl, vtctl_json};
 
 /// Number of traces per secret: enough that every pair of nodes stores some.
 const TRACES_PER_SECRET: u64 = 24;
-/// For each secret, the `vtctl erase` arguments that select what to erase from its traces.
-const ERASE_TARGETS: [&[&str]; 3] = [&["traces"], &["spans"], &["attribute", "password"]];
 
 /// A sender that leaks secrets. Its traces have three spans, and the second one contains a secret.
 struct LeakySender {
@@ -60,26 +61,40 @@ impl LeakySender {
             .collect()
     }
 
-    /// For each secret, counts the matches and then confirms the erasure with that count. The filter contains the
-    /// secret itself.
+    /// Erases each secret while a node is down. A filter, which contains the secret itself, is refused then.
     fn erase(&self, select: &Server) {
-        let addr = select.http_addr().to_string();
-        for (target, secret) in ERASE_TARGETS.into_iter().zip(&self.secrets) {
-            let filter = format!("\"span_attr:password\":=\"{}\"", secret.to_base64());
-            let arguments = [&["erase"], target, &["--logsql", &filter, "--addr", &addr]].concat();
-            let dry_run = vtctl(&arguments, &[]);
+        let addr = format!("--addr={}", select.http_addr());
+        let attribute = ErasureTarget::Attribute {
+            level: AttributeOwner::Span,
+            key: "password".to_owned(),
+        };
+        for (index, target) in [ErasureTarget::Traces, ErasureTarget::Spans, attribute]
+            .into_iter()
+            .enumerate()
+        {
+            let filter = format!("\"span_attr:password\":=\"{}\"", self.secrets[index].to_base64());
+            let refused = vtctl(&["erase", "traces", "--logsql", &filter, &addr], &[]);
+            assert!(refused.stderr.contains("cannot read all data"), "{refused:?}");
+
+            let mut list = ErasureList::new(TenantId(0), target);
+            for trace in (index as u64..3 * TRACES_PER_SECRET).step_by(3) {
+                let span = self.span(trace, 1);
+                let id = SpanId(span.span_id.try_into().unwrap());
+                let listed = ListedSpan::new(id, SpanKind::UNSPECIFIED, span.start_time_unix_nano, 1_000, &span.name);
+                list.add(TraceId(span.trace_id.try_into().unwrap()), listed);
+            }
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, list.to_text()).unwrap();
+            let file = file.path().to_str().unwrap();
+            let incomplete = vtctl(&["erase", "reapply", file, "--yes", "--json", &addr], &[]);
             assert!(
-                dry_run.stderr.contains(&format!("--count {TRACES_PER_SECRET} --yes")),
-                "{dry_run:?}"
+                incomplete.stderr.contains("the erasure is incomplete"),
+                "{incomplete:?}"
             );
-            let record = vtctl_json(&[&arguments[..], &["--count", &TRACES_PER_SECRET.to_string(), "--yes"]].concat());
-            let states: Vec<&Value> = record["nodes"]
-                .as_array()
-                .unwrap()
-                .iter()
-                .map(|node| &node["state"])
-                .collect();
-            assert_eq!(states.iter().filter(|state| **state == "away").count(), 1, "{record}");
+            let record: Value = serde_json::from_str(&incomplete.stdout).unwrap();
+            let nodes = record["nodes"].as_array().unwrap().iter();
+            assert_eq!(nodes.filter(|node| node["state"] == "away").count(), 1, "{record}");
+            assert_eq!(record["state"], "erasing");
         }
     }
 

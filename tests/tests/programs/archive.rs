@@ -182,10 +182,11 @@ fn an_erasure_prints_the_command_for_the_archive_whose_tombstone_then_fails_a_co
     assert_response(add(&live, TRACE), 409, "did not store 1 of 1 spans");
 
     archive.kill();
-    let output = run_vtctl(&live, &[&dry_run[..], &["--count=1", "--yes"]].concat());
+    let form = "application/x-www-form-urlencoded";
+    let refusal = live.admin_request("/select/erase", form, b"what=traces&query=*&count=1");
+    assert_response(refusal, 502, "the archive cannot be searched");
+    let output = run_vtctl(&live, &["erase", "traces", "--trace", TRACE, "--count=1", "--yes"]);
     assert!(output.contains("the archive was not checked"), "{output}");
-    let record = run_vtctl(&live, &["erase", "show", "2"]);
-    assert!(record.contains("the archive could not be searched when"), "{record}");
     assert!(!live.log().contains("Neil") && !archive.log().contains("Neil"));
 }
 

@@ -90,6 +90,42 @@ fn erasure_requires_the_exact_count_and_spans_can_be_restored_from_the_saved_fil
 }
 
 #[test]
+fn a_restored_snapshot_lacks_the_later_erased_spans_unless_the_request_was_revoked() {
+    let server = ServerOptions::default().start();
+    (1..=3).for_each(|trace| send(&server, trace, now()));
+    run_vtctl_ok(&server, &["snapshot", "create", "monday"]);
+    for trace in ["--trace=1", "--trace=2"] {
+        run_vtctl_ok(&server, &["erase", "traces", trace, "--count=1", "--yes"]);
+    }
+    let restore = || {
+        let flag = format!("--storage.restoreFrom={}/snapshots/monday", server.data_dir().display());
+        span_kinds(&ServerOptions::default().flag(flag).start())
+    };
+    assert_eq!(restore(), "23");
+    run_vtctl_ok(&server, &["erase", "withdraw", "1", "--yes"]);
+    run_vtctl_ok(&server, &["erase", "withdraw", "2", "--allow-restore", "--yes"]);
+    assert_eq!(restore(), "2233");
+}
+
+#[test]
+fn only_the_selected_one_of_two_parallel_jobs_is_erased() {
+    let server = ServerOptions::default().start();
+    let start = now();
+    let filters = [["--traceql", "{ status = error }"], ["--logsql", "status_code:=2"]];
+    for (trace, filter) in (1_u64..).zip(filters) {
+        let job = |seconds: u64, status: u8| {
+            json!({"traceId": format!("{trace:032x}"), "spanId": "00000000000000aa", "name": "build", "kind": 1,
+                "startTimeUnixNano": start.to_string(), "status": {"code": status},
+                "endTimeUnixNano": (start + seconds * 1_000_000_000).to_string()})
+        };
+        server.send_otlp_json(&json!({"resourceSpans": [{"scopeSpans": [{"spans": [job(5, 2), job(9, 1)]}]}]}));
+        run_vtctl_ok(&server, &["erase", "spans", filter[0], filter[1], "--count=1", "--yes"]);
+    }
+    let (_, rows) = server.get("/select/logsql/query?query=*%20|%20fields%20status_code");
+    assert_eq!(Vec::from_iter(rows.lines()), [r#"{"status_code":"1"}"#; 2]);
+}
+
+#[test]
 fn named_traces_get_tombstones_even_if_they_are_not_found() {
     let server = ServerOptions::default().start();
     send(&server, 1, now());

@@ -150,7 +150,7 @@ fn filters_see_whole_traces_also_on_a_node_that_only_federates() {
 }
 
 #[test]
-fn a_member_that_is_down_gets_a_warning_and_a_command_that_leads_to_its_archive() {
+fn a_member_that_is_down_fails_a_filter_and_gets_a_command_that_leads_to_its_archive() {
     let [eu_folder, us_folder] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let archive = Server::new();
     let config = format!(
@@ -173,7 +173,14 @@ fn a_member_that_is_down_gets_a_warning_and_a_command_that_leads_to_its_archive(
 
     let same_address = federating(ServerBinary::Single, &eu_folder, &config).addr(eu.http_addr());
     eu.stop();
-    let output = erase(&us, &["traces", "--traceql", ANN, "--count=1", "--yes"]);
+    let (status, refusal) = us.admin_request(
+        "/select/erase",
+        "application/x-www-form-urlencoded",
+        b"what=traces&query=name:a&count=1",
+    );
+    assert!(status == 502 && refusal.contains("member eu cannot be"), "{refusal}");
+    assert_eq!(stored(&us), ["1a ann"]);
+    let output = erase(&us, &["traces", "--trace=1", "--count=1", "--yes"]);
     assert!(output.contains("repeat this erasure here"), "{output}");
     eu.start_again_with(same_address);
     assert_eq!(follow(&output), 2);

@@ -37,7 +37,7 @@ pub(super) enum EraseAction {
     /// Remove a request's tombstones, so that its spans are accepted again. Restores nothing. Needs --yes
     Withdraw {
         number: u64,
-        /// Also stop restores from applying the request, so that an older backup brings the erased data back
+        /// Also stop restores from applying the request, so that an older backup or snapshot brings the erased data back
         #[arg(long)]
         allow_restore: bool,
     },

@@ -13,10 +13,13 @@ use super::tenant::TenantRef;
 use arguments::{EraseAction, EraseSelection};
 use common_model::erasure::{AttributeOwner, ErasureList, ErasureTarget, InvalidErasureList};
 use common_server::api::erasure::{
-    ErasureEstimate, ErasureProgressState, ErasureRequestsResponse, ErasureStatusResponse, UncoveredCopies,
+    ErasureEstimate, ErasureProgressState, ErasureRequestsResponse, ErasureStatusResponse, NodeErasureStatus,
+    UncoveredCopies,
 };
 use hyper::Method;
-use responses::{format_node, format_summary, needs_takeover, write_estimate, write_status};
+use responses::{
+    format_node, format_summary, is_failing, needs_takeover, waits_for_down_nodes, write_estimate, write_status,
+};
 use serde::de::DeserializeOwned;
 use std::fs::OpenOptions;
 use std::io::{self, Write};
@@ -32,6 +35,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long polling may keep failing before the command gives up.
 const MAX_POLL_OUTAGE: Duration = Duration::from_secs(60);
+/// How long nodes may report errors before the command stops waiting for them.
+const MAX_NODE_FAILURE: Duration = Duration::from_secs(30);
 /// Number of list entries that fit into one request that is signed with the admin token.
 const ENTRIES_PER_REQUEST: usize = 8_000;
 
@@ -236,7 +241,7 @@ impl<W: Write> EraseCommand<'_, W> {
         self.wait_for_completion(accepted).await
     }
 
-    /// Prints the progress of each node until the erasure request is done.
+    /// Prints the progress of each node until the erasure request is done. Fails if that needs an operator.
     async fn wait_for_completion(&mut self, mut response: String) -> Result<(), EraseCommandError> {
         let mut record: ErasureStatusResponse = serde_json::from_str(&response)?;
         let number = record.number;
@@ -247,7 +252,13 @@ impl<W: Write> EraseCommand<'_, W> {
         ));
         let mut printed = Vec::new();
         let mut last_response_at = Instant::now();
-        while record.state != ErasureProgressState::Done && !needs_takeover(&record) {
+        let mut last_progress_at = Instant::now();
+        while record.state != ErasureProgressState::Done && !needs_takeover(&record) && !waits_for_down_nodes(&record) {
+            if !is_failing(&record) {
+                last_progress_at = Instant::now();
+            } else if last_progress_at.elapsed() >= MAX_NODE_FAILURE {
+                break;
+            }
             let lines: Vec<String> = record
                 .nodes
                 .iter()
@@ -266,9 +277,11 @@ impl<W: Write> EraseCommand<'_, W> {
             }
         }
         let record = self.print_record(response, uncovered)?;
-        match record.nodes.iter().find(|node| node.error.is_some()) {
+        let is_incomplete =
+            |node: &&NodeErasureStatus| node.error.is_some() || node.state != ErasureProgressState::Done;
+        match record.nodes.iter().find(is_incomplete) {
             Some(node) => Err(EraseCommandError::Other(format!(
-                "the erasure is incomplete, because a node reported an error: {}",
+                "the erasure is incomplete on {}",
                 format_node(node)
             ))),
             None => Ok(()),
@@ -279,11 +292,12 @@ impl<W: Write> EraseCommand<'_, W> {
         if !self.yes {
             self.show(number).await?;
             let effect = if allow_restore {
-                "These spans will be stored again if they are sent again, and restoring an older backup will bring them \
-                 back."
+                "These spans will be stored again if they are sent again, and restoring an older backup or snapshot \
+                 will bring them back."
             } else {
                 "These spans will be stored again if they are sent again. The nodes will delete the request's list of \
-                 ids. Its copy in the backup location stays, so restores still apply it, unless you add --allow-restore."
+                 ids. Its copies in snapshots and the backup location stay, so restores still apply it, unless you add \
+                 --allow-restore."
             };
             return Err(EraseCommandError::NotConfirmed(effect, "--yes".to_owned()));
         }

@@ -30,7 +30,8 @@ fn write_snapshots(out: &mut impl Write, snapshots: &[AffectedSnapshot]) -> io::
     if !snapshots.is_empty() {
         writeln!(
             out,
-            "These snapshots may contain the data. Neither they nor their copies are changed:"
+            "The files of these snapshots may contain the data. A restore of them applies the erasure to what the filter \
+             found, but a restore of an earlier copy does so only with --backup.url:"
         )?;
     }
     snapshots
@@ -108,6 +109,18 @@ pub(super) fn needs_takeover(record: &ErasureStatusResponse) -> bool {
     erasing.peek().is_some() && erasing.all(|node| node.needs_takeover)
 }
 
+/// True if all responding nodes have finished, and others have not.
+pub(super) fn waits_for_down_nodes(record: &ErasureStatusResponse) -> bool {
+    let has_node = |state| record.nodes.iter().any(|node| node.state == state);
+    has_node(ErasureProgressState::NodeDown) && !has_node(ErasureProgressState::Erasing)
+}
+
+/// True if nodes are still erasing, and each of them reports an error.
+pub(super) fn is_failing(record: &ErasureStatusResponse) -> bool {
+    let erasing = || (record.nodes.iter()).filter(|node| node.state == ErasureProgressState::Erasing);
+    erasing().next().is_some() && erasing().all(|node| node.error.is_some())
+}
+
 /// Returns a one-line summary of an erasure request.
 pub(super) fn format_summary(record: &ErasureStatusResponse) -> String {
     let by = record
@@ -125,9 +138,8 @@ pub(super) fn format_summary(record: &ErasureStatusResponse) -> String {
         .iter()
         .filter(|node| node.state == ErasureProgressState::NodeDown);
     let down: Vec<&str> = down.map(|node| node.node.as_str()).collect();
-    let is_done = record.state == ErasureProgressState::Done;
     let state = match record.doors.as_str() {
-        "closed" if is_done && !down.is_empty() => format!("done, except on {}", down.join(", ")),
+        "closed" if waits_for_down_nodes(record) => format!("incomplete until these nodes return: {}", down.join(", ")),
         "closed" if needs_takeover(record) => "incomplete until `vtctl bucket take-over`".to_owned(),
         "closed" => record.state.to_string(),
         ended => format!("done, {ended}"),

@@ -1,5 +1,5 @@
-//! One tenant of one deployment, as a source for the search of an erasure. Another deployment that fails does not
-//! prevent the erasure: it contributes nothing, and its failure is kept for the response.
+//! One tenant of one deployment, as a source for the search of an erasure. Another deployment that fails contributes
+//! nothing, and its failure is kept: it fails a filter, but does not prevent an erasure by id.
 
 use common_macros::boxed_async;
 use common_model::ids::{TenantId, TraceId};

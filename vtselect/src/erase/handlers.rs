@@ -18,7 +18,8 @@ use common_model::erasure::ErasureList;
 use common_model::time::UnixNanos;
 use common_server::access::{Permission, Principal};
 use common_server::api::erasure::{
-    BackupExposure, ErasureEstimate, ErasureRequestsResponse, ErasureStatusResponse, UncoveredCopies,
+    BackupExposure, ErasureEstimate, ErasureProgressState, ErasureRequestsResponse, ErasureStatusResponse,
+    UncoveredCopies,
 };
 use common_server::audit::AuditContext;
 use std::collections::BTreeSet;
@@ -39,7 +40,7 @@ const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Reports what an erasure request would erase.
 ///
-/// This dry run changes nothing. It fails with 502 if any spans of this deployment have no readable replica.
+/// This dry run changes nothing. A filter fails with 502 while a replica, a member or the archive cannot be read.
 #[utoipa::path(
     post,
     path = "/select/erase/count",
@@ -107,7 +108,7 @@ pub(super) async fn spans(State(api): ErasureApiState, request: Request) -> Resu
     }
     let (caller, params, _) = request::read_form(request, &[]).await?;
     let scope = api.open_scope(&caller).await?;
-    let candidates = api.find_matches(&scope.widen(&caller), &params).await?.list;
+    let candidates = api.find_matches(&caller, &scope, &params).await?.list;
     let (_, json) = api
         .select(
             &caller,
@@ -178,11 +179,10 @@ pub(super) async fn submit(
     };
     let filter_sha256 = Some(erase_params.filter_sha256.clone());
     let mut status = api
-        .submit_request(&caller, &selected.stored, &data, filter_sha256, scope.unsearched())
+        .submit_request(&caller, &selected.stored, &data, filter_sha256)
         .await?;
-    let recorded_warnings = std::mem::take(&mut status.uncovered.search_warnings);
     status.uncovered = api.find_uncovered(&caller, &scope, &data).await;
-    status.uncovered.search_warnings = [selected.warnings, recorded_warnings].concat();
+    status.uncovered.search_warnings = selected.warnings;
     Ok(Json(status))
 }
 
@@ -238,9 +238,7 @@ pub(super) async fn resubmit(
         reason: &reason,
         form: None,
     };
-    let mut status = api
-        .submit_request(&caller, &selection, &data, None, BTreeSet::new())
-        .await?;
+    let mut status = api.submit_request(&caller, &selection, &data, None).await?;
     status.uncovered = api.find_uncovered(&caller, &scope, &data).await;
     Ok(Json(status))
 }
@@ -260,7 +258,6 @@ impl EraseApi {
         selection: &ErasureSelection,
         data: &SelectedData<'_>,
         filter_sha256: Option<String>,
-        unsearched: BTreeSet<String>,
     ) -> Result<ErasureStatusResponse, ErasureApiError> {
         let list = data.list.clone();
         let list = tokio::task::spawn_blocking(move || SerializedErasureList::from_list(&list)).await;
@@ -290,7 +287,7 @@ impl EraseApi {
             traces: selection.traces,
             spans: selection.spans,
             days: selection.days.clone(),
-            unsearched,
+            unsearched: BTreeSet::new(),
         };
         record_audit_details(&caller.audit, &request);
         stores.submit(&request, &list.text).await?;
@@ -469,7 +466,7 @@ pub(super) async fn get_uncovered(
 /// Withdraws an erasure request, so that its spans are accepted again.
 ///
 /// Responds only after all nodes have removed its tombstones, because until then one replica could accept a span that
-/// another drops. A restore of an older backup still applies the request, unless `allow_restore` is set.
+/// another drops. A restore of an older backup or snapshot still applies the request, unless `allow_restore` is set.
 #[utoipa::path(
     post,
     path = "/select/erase/{number}/withdraw",
@@ -498,6 +495,18 @@ pub(super) async fn withdraw(
         let message = format!(
             "{} is down and would keep dropping the spans: start the node or remove it",
             down_node.name
+        );
+        return Err(ErasureApiError::new(StatusCode::CONFLICT, message));
+    }
+    // Without its tombstones and its list, a restore or a damaged block could bring the data back.
+    let mut nodes = status_without_backups(erasure, &stores).nodes.into_iter();
+    if !form.allow_restore
+        && let Some(node) = nodes.find(|node| node.state != ErasureProgressState::Done)
+    {
+        let reason = node.error.map(|error| format!(": {error}")).unwrap_or_default();
+        let message = format!(
+            "the erasure request was not withdrawn, because {} has not finished it{reason}",
+            node.node
         );
         return Err(ErasureApiError::new(StatusCode::CONFLICT, message));
     }

@@ -1,13 +1,16 @@
 //! Evaluates an erasure filter, in any query language, to the identities of the matching traces or spans.
 
 use super::request::{ErasureCaller, ErasureFilter, ErasureParams};
+use super::scope::ErasureScope;
+use super::stores::unavailable;
 use super::{EraseApi, ErasureApiError};
 use crate::logsql::run::{LogsqlEngine, LogsqlRequestContext};
 use crate::tempo;
 use axum::http::StatusCode;
 use common_model::erasure::{ErasureList, ErasureTarget, ListedSpan};
 use common_model::ids::TraceId;
-use common_model::span::SpanKind;
+use common_model::span::dedup::SpanEnding;
+use common_model::span::{SpanKind, StatusCode};
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
 use common_plan::contract::{CaveatReason, QueryError};
@@ -22,7 +25,7 @@ use vtselect_logsql::{ParseContext, parse_query, parse_user_filter};
 use vtselect_runner::query::QuerySession;
 
 /// The LogsQL fields that together identify a span.
-const SPAN_IDENTITY_FIELDS: &str = "trace_id, span_id, kind, start_time_unix_nano, duration, name";
+const SPAN_IDENTITY_FIELDS: &str = "trace_id, span_id, kind, start_time_unix_nano, duration, status_code, name";
 
 /// The result of a filter.
 pub(super) struct FilterMatches {
@@ -44,11 +47,27 @@ impl EraseApi {
         Ok(session)
     }
 
+    /// Searches all deployments of `scope`. A filter fails unless it has read all their data: it would miss matches, and
+    /// a condition such as `count() < 3` would match traces of which it has seen only a part.
     pub(super) async fn find_matches(
         &self,
         caller: &ErasureCaller,
+        scope: &ErasureScope,
         params: &ErasureParams,
     ) -> Result<FilterMatches, ErasureApiError> {
+        let is_search = !matches!(params.filter, ErasureFilter::Ids(_));
+        let require_complete = |gap: Option<String>| match gap.filter(|_| is_search) {
+            None => Ok(()),
+            Some(gap) => Err(unavailable(format!(
+                "nothing was erased, because the filter cannot read all data: {gap}. Repeat this later, or erase by \
+                 trace id"
+            ))),
+        };
+        require_complete(scope.first_failure())?;
+        if is_search && scope.has_own_storage() {
+            self.client.catch_up().await?;
+        }
+        let caller = &scope.widen(caller);
         let session = self.begin_session(caller).await?;
         let caveats = session.caveats().clone();
         let list = match &params.filter {
@@ -59,6 +78,7 @@ impl EraseApi {
             ErasureFilter::TraceQl(text) => self.match_traceql(session, caller, params, text).await?,
             ErasureFilter::LogsQl(text) => self.match_logsql(session, caller, params, text).await?,
         };
+        require_complete(scope.first_failure().or_else(|| caveats.missing_data_cause()))?;
         if list.len() > self.max_entries {
             let message = format!(
                 "the filter matches more than {} (--erase.maxEntries): erase whole traces, or use a shorter time range",
@@ -66,13 +86,12 @@ impl EraseApi {
             );
             return Err(ErasureApiError::new(StatusCode::UNPROCESSABLE_ENTITY, message));
         }
-        let omissions = caveats.added().into_iter();
         // A misspelled attribute must not look like data that is already erased.
-        let reasons = [CaveatReason::OmittedData, CaveatReason::NoEffect];
-        let omissions = omissions.filter(|caveat| reasons.contains(&caveat.reason));
+        let warnings = caveats.added().into_iter();
+        let warnings = warnings.filter(|caveat| caveat.reason == CaveatReason::NoEffect);
         Ok(FilterMatches {
             list: Arc::new(list),
-            warnings: omissions.map(|caveat| caveat.message).collect(),
+            warnings: warnings.map(|caveat| caveat.message).collect(),
         })
     }
 
@@ -85,9 +104,9 @@ impl EraseApi {
     ) -> Result<ErasureList, ErasureApiError> {
         let whole_traces = params.target == ErasureTarget::Traces;
         let max_spans = if whole_traces { 0 } else { usize::MAX };
-        let kind = SpanExpr::Column(Column::Field(SpanField::Kind));
+        let values = [SpanField::Kind, SpanField::StatusCode].map(|field| SpanExpr::Column(Column::Field(field)));
         // Request one more than the limit, to detect that it is exceeded.
-        let query = SummariesQuery::new(self.max_entries + 1, TraceOrder::Newest, max_spans, vec![kind]);
+        let query = SummariesQuery::new(self.max_entries + 1, TraceOrder::Newest, max_spans, values.into());
         let found = tempo::find_traces(session, (caller.tenant, params.range), text, query).await?;
         if whole_traces {
             return Ok(ErasureList::from_traces(
@@ -157,11 +176,15 @@ impl EraseApi {
 }
 
 fn to_listed_span(span: &MatchedSpan) -> ListedSpan {
-    let kind = match span.values.first() {
-        Some(Some(AttrValue::Int(kind))) => SpanKind(*kind as i32),
-        _ => SpanKind::UNSPECIFIED,
+    let code = |index: usize| match span.values.get(index) {
+        Some(Some(AttrValue::Int(code))) => *code as i32,
+        _ => 0,
     };
-    ListedSpan::new(span.span_id, kind, span.start.0, span.duration, &span.name)
+    let ending = SpanEnding {
+        duration: span.duration,
+        status: StatusCode(code(1)),
+    };
+    ListedSpan::new(span.span_id, SpanKind(code(0)), span.start.0, span.duration, &span.name).with_ending(ending)
 }
 
 /// Returns a LogsQL time filter that covers at least `range`.
@@ -193,7 +216,9 @@ fn parse_row(rows: &RowBlock, row: usize) -> Option<(TraceId, UnixNanos, ListedS
     let start = number("start_time_unix_nano").parse().ok()?;
     let id = field("span_id").parse().ok()?;
     let duration = number("duration").parse().ok()?;
+    let status = StatusCode(number("status_code").parse().ok()?);
     let span = ListedSpan::new(id, SpanKind(kind), start, duration, field("name"));
+    let span = span.with_ending(SpanEnding { duration, status });
     Some((field("trace_id").parse().ok()?, UnixNanos(start), span))
 }
 

@@ -78,7 +78,7 @@ pub(super) struct ConfirmedErasureForm {
 /// The parameters of a withdrawal.
 #[derive(ToSchema)]
 pub(super) struct WithdrawalForm {
-    /// If true, restores no longer apply the request, so an older backup brings the erased data back.
+    /// If true, restores no longer apply the request, so an older backup or snapshot brings the erased data back.
     #[schema(required = false)]
     pub(super) allow_restore: bool,
 }

@@ -114,7 +114,7 @@ pub(super) fn status_without_backups(erasure: &ErasureRecord, stores: &ClusterEr
     let request = &erasure.request;
     let nodes: Vec<NodeErasureStatus> = stores.0.iter().map(|node| node_status(erasure, node)).collect();
     let in_progress =
-        erasure.stage == ErasureStage::Erasing || nodes.iter().any(|node| node.state == ErasureProgressState::Erasing);
+        erasure.stage == ErasureStage::Erasing || nodes.iter().any(|node| node.state != ErasureProgressState::Done);
     let clean_at = |node: &StoreErasureView| match node.report().and_then(|report| report.progress.get(&request.id)) {
         Some(progress) => progress.clean_at.unwrap_or(u64::MAX),
         // The node has already deleted the request along with its list.
@@ -153,7 +153,7 @@ pub(super) fn status_without_backups(erasure: &ErasureRecord, stores: &ClusterEr
     }
 }
 
-/// A later check by the listed ids cannot reveal these omissions.
+/// Only requests of earlier releases have these omissions. A later check by the listed ids cannot reveal them.
 pub(super) fn search_warnings(request: &ErasureRequest) -> Vec<String> {
     let to_warning = |deployment: &String| {
         format!(

@@ -2,7 +2,7 @@
 //! members. A trace may have its matching span in one of them and its personal data in another, and once the match is
 //! erased, nothing leads to the rest.
 
-use super::deployment::{DeploymentRole, SearchedDeployment};
+use super::deployment::{DeploymentRole, SearchAccess, SearchedDeployment};
 use super::request::ErasureCaller;
 use super::{EraseApi, ErasureApiError};
 use common_model::ids::TenantId;
@@ -10,7 +10,7 @@ use common_model::time::TimeRange;
 use common_plan::contract::SpanSource;
 use common_server::tenancy::MemberSelection;
 use futures::future::try_join_all;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtselect_runner::query::AllCopiesSource;
 use vtselect_runner::query::federation::{
@@ -74,15 +74,18 @@ impl ErasureScope {
         !self.others().is_empty()
     }
 
-    /// Names the deployments that have failed so far.
-    pub(super) fn unsearched(&self) -> BTreeSet<String> {
-        let name = |deployment: &SearchedDeployment| match &deployment.role {
-            DeploymentRole::Own => None,
-            DeploymentRole::Archive => Some("the archive".to_owned()),
-            DeploymentRole::Member(name) => Some(format!("member {name}")),
-        };
-        let failed = self.deployments().filter(|deployment| deployment.has_failed());
-        failed.filter_map(name).collect()
+    /// Describes a deployment that could not be read so far, if there is one.
+    pub(super) fn first_failure(&self) -> Option<String> {
+        self.deployments()
+            .find_map(|deployment| match (&deployment.role, deployment.access()) {
+                (DeploymentRole::Archive, SearchAccess::Failed(reason)) => {
+                    Some(format!("the archive cannot be searched: {reason}"))
+                }
+                (DeploymentRole::Member(name), SearchAccess::Failed(reason)) => {
+                    Some(format!("member {name} cannot be searched: {reason}"))
+                }
+                _ => None,
+            })
     }
 
     /// False on a node that only federates.

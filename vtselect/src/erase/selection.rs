@@ -3,12 +3,12 @@
 
 use super::request::{ErasureCaller, ErasureParams};
 use super::scope::ErasureScope;
+use super::stores::unavailable;
 use super::{EraseApi, ErasureApiError};
 use bytes::Bytes;
 use common_model::date::Date;
 use common_model::erasure::{ErasureList, ErasureTarget, ErasureVerdict, ListedSpan, sha256};
 use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
-use common_model::span::Span;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::{QueryPlan, QueryResult, RankedTrace};
 use common_plan::schedule::maybe_yield;
@@ -72,8 +72,7 @@ impl EraseApi {
         scope: &ErasureScope,
         params: &ErasureParams,
     ) -> Result<FilterSelection, ErasureApiError> {
-        let everywhere = scope.widen(caller);
-        let matches = self.find_matches(&everywhere, params).await?;
+        let matches = self.find_matches(caller, scope, params).await?;
         let stored_matches = if scope.has_own_storage() {
             matches.list.clone()
         } else {
@@ -88,9 +87,13 @@ impl EraseApi {
         if params.target == ErasureTarget::Traces {
             list.extend(&matches.list);
         } else if scope.has_others() {
-            // Omits the matching spans that do not have the attribute.
+            // Includes this deployment, and omits the matching spans that do not have the attribute.
+            let everywhere = scope.widen(caller);
             let selected = self.select(&everywhere, matches.list, SelectionMode::CountOnly, |_| Ok(()));
-            list.extend(&selected.await?.0.list);
+            list = selected.await?.0.list;
+            if let Some(failure) = scope.first_failure() {
+                return Err(unavailable(format!("nothing was erased: {failure}")));
+            }
         }
         Ok(FilterSelection {
             stored,
@@ -142,16 +145,17 @@ impl ErasureSelection {
     ) -> Result<(), QueryError> {
         for RankedTrace { trace, .. } in found {
             maybe_yield()?;
-            let mut spans = trace.spans;
-            spans.retain(|span: &Span| {
-                candidates.apply(candidates.tenant(), &mut span.clone()) != ErasureVerdict::Unchanged
-            });
+            let identities = ListedSpan::for_trace(&trace.spans);
+            let mut spans = Vec::new();
+            for (span, identity) in trace.spans.into_iter().zip(identities) {
+                if candidates.apply(candidates.tenant(), &mut span.clone()) != ErasureVerdict::Unchanged {
+                    self.list.add(span.trace_id, identity);
+                    self.days.insert(span.start.day());
+                    spans.push(span);
+                }
+            }
             self.traces += u64::from(!spans.is_empty());
             self.spans += spans.len() as u64;
-            for span in &spans {
-                self.list.add(span.trace_id, ListedSpan::from_span(span));
-                self.days.insert(span.start.day());
-            }
             if let Some(otlp) = &mut self.otlp {
                 let encoded = protobuf(group_by_origin(&spans));
                 // Also reserve memory for the JSON that is generated from it.

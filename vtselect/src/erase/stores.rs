@@ -11,7 +11,7 @@ use common_plan::contract::WriteError;
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// A node that does not report within this time is considered down.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -19,6 +19,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 const BACKUP_REPORT_TIMEOUT: Duration = Duration::from_secs(4);
 /// Timeout for transferring an erasure list or for committing a request through Raft.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+const STATE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Provides access to the stores that carry out erasures.
 pub enum ErasureClient {
@@ -68,6 +69,24 @@ impl ErasureClient {
                     .collect()
             }
         }
+    }
+
+    /// Waits until this process knows the current placement. With an older one, a search would skip added replicas.
+    pub(super) async fn catch_up(&self) -> Result<(), ErasureApiError> {
+        let Self::Cluster(view) = self else {
+            return Ok(());
+        };
+        let stores = self.fetch_reports().await?;
+        let reports = stores.0.iter().filter_map(StoreErasureView::report);
+        let newest = reports.map(|report| report.version).max();
+        let caught_up = async {
+            while let Some(state) = view.state().filter(|state| Some(state.version) < newest) {
+                view.refresh(state.version);
+                sleep(STATE_POLL_INTERVAL).await;
+            }
+        };
+        let outdated = |_| unavailable("nothing was erased, because this select node has an outdated cluster state");
+        timeout(REPORT_TIMEOUT, caught_up).await.map_err(outdated)
     }
 
     /// Fetches a report from every store.
@@ -154,7 +173,11 @@ impl ClusterErasureView {
     }
 
     pub(super) async fn revoke(&self, id: ErasureId) -> Result<(), ErasureApiError> {
-        call_any_node(self.all_online(), |node| async move { node.revoke(id).await }).await
+        // Each node has its own snapshots.
+        for node in self.all_online() {
+            call_any_node(vec![node], |node| async move { node.revoke(id).await }).await?;
+        }
+        Ok(())
     }
 
     /// Asks one node for the affected backups. A failure becomes a warning, because it must not prevent an erasure.

@@ -76,7 +76,7 @@ export function leftoverWarnings(counts, showsMemberCommands) {
   const warnings = [
     ...(counts.search_warnings ?? []).map((warning) => toSentence(warning)),
     members && `Other members are not changed: ${members}. If you erase by filter, end with a dry run of that filter in each of them.`,
-    snapshots && `Snapshots are not changed. These may still contain the spans: ${snapshots}.`,
+    snapshots && `A restore of these snapshots applies the erasure, but their files may still contain the spans: ${snapshots}.`,
     backups && `Backups are not changed, so erase again after you restore one of these: ${backups}.`,
     ...(counts.backup_warnings ?? []).map((warning) => toSentence(warning)),
   ];

@@ -1,6 +1,7 @@
 //! Flags for the backup location.
 
 use super::blocking;
+use super::erasures::RestoredCopy;
 use super::error::BackupError;
 use super::location::BackupLocation;
 use super::peer_position::PeerPosition;
@@ -9,7 +10,9 @@ use super::restore_flags::{RestoreFlags, as_url, split_backup_url};
 use super::restore_report::RestoreReport;
 use crate::lifecycle::TieringConfig;
 use crate::ownership::{DEFAULT_LEASE_PERIOD, MAX_LEASE_PERIOD, MIN_LEASE_PERIOD};
-use crate::snapshots::{self, DATA_DIR, RestoreMode, RestoreRecord, SnapshotConfig, StagedRestore};
+use crate::snapshots::{
+    self, DATA_DIR, RestoreMode, RestoreRecord, SNAPSHOTS_DIR, SnapshotConfig, SnapshotManifest, StagedRestore,
+};
 use common_base::config::Period;
 use common_server::api::backups::LATEST_BACKUP;
 use std::io;
@@ -210,11 +213,34 @@ impl ConfiguredBackups {
             return Ok(());
         };
         let Some(url) = flags.url() else {
-            return snapshots::restore(staged, from).await;
+            return Box::pin(self.restore_snapshot(staged, from, path)).await;
         };
-        let restored = async { self.open_source(url)?.restore(staged, mode, node).await };
+        let configured = self.location.as_ref();
+        let restored = async { self.open_source(url)?.restore(configured, staged, mode, node).await };
         let restored = restored.await;
         restored.map_err(|error| io::Error::other(format!("--storage.restoreFrom: {error}")))
+    }
+
+    async fn restore_snapshot(&self, staged: StagedRestore, from: &Path, path: &Path) -> io::Result<()> {
+        let collect_erasures = |manifest: SnapshotManifest, target| async move {
+            let mut directories = vec![from.to_owned()];
+            // `from` may be an older copy of a snapshot that the node's directory still has.
+            let original = path.join(SNAPSHOTS_DIR).join(&manifest.name);
+            if SnapshotManifest::read(&original).is_ok_and(|other| other == manifest) {
+                directories.push(original);
+            }
+            let copy = RestoredCopy::Snapshot {
+                manifest: &manifest,
+                directories,
+            };
+            let collected = copy.collect_erasures(self.location.as_ref(), target, false).await;
+            collected.map_err(|error| {
+                io::Error::other(format!(
+                    "--storage.restoreFrom: cannot read the erasure requests in the snapshot or in --backup.url: {error}"
+                ))
+            })
+        };
+        snapshots::restore(staged, from, collect_erasures).await
     }
 
     /// Logs and returns the outcome of [`Self::restore`]. Must be called right after the engine is opened, before it

@@ -1,5 +1,6 @@
 //! Downloads one node of a backup into an empty data directory.
 
+use super::erasures::RestoredCopy;
 use super::error::BackupError;
 use super::format::{BackedUpNode, BackupRecord, NodeManifest};
 use super::location::{BackupLocation, StoredBackup};
@@ -59,8 +60,10 @@ pub(super) struct RestoreSource {
 }
 
 impl RestoreSource {
+    /// `configured` is the location in `--backup.url`, which may have further erasure requests.
     pub(super) async fn restore(
         &self,
+        configured: Option<&BackupLocation>,
         staged: StagedRestore,
         mode: RestoreMode,
         selector: Option<RestoreNodeSelector>,
@@ -130,9 +133,11 @@ impl RestoreSource {
         }
         // Last, so that requests made during a long download are included.
         let erasures_dir = staging_dir.join(RESTORED_ERASURES_DIR);
-        let downloaded = self
-            .location
-            .download_erasures(&backup.record, &erasures_dir, self.skip_damaged);
+        let copy = RestoredCopy::Backup {
+            record: &backup.record,
+            location: &self.location,
+        };
+        let downloaded = copy.collect_erasures(configured, erasures_dir, self.skip_damaged);
         record.erasures = match downloaded.await {
             Err(error) if error.is_damage() => {
                 return Err(io::Error::other(format!(

@@ -106,7 +106,9 @@ fn describe_outcome(record: &RestoreRecord) -> String {
     }
     if record.node.is_none() {
         return format!(
-            "restored {record}, which has no span counts to compare. Repeat any erasures that were made after it"
+            "restored {record}, which has no span counts to compare, with {} later erasure requests. Repeat any erasures \
+             that were made after it was copied, unless --backup.url has them",
+            record.erasures.applied.len()
         );
     }
     let (Some(expected), Some(missing)) = (&record.expected_spans, &record.missing_spans) else {

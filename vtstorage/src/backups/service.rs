@@ -74,7 +74,11 @@ impl BackupService {
 
     /// Runs the background work until the future is dropped.
     pub async fn run(self: Arc<Self>) {
-        tokio::join!(self.submit_restored_erasures(), self.maintain_location());
+        tokio::join!(
+            self.submit_restored_erasures(),
+            self.maintain_snapshots(),
+            self.maintain_location()
+        );
     }
 
     async fn maintain_location(&self) {

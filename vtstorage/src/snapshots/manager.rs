@@ -2,7 +2,9 @@
 
 use super::name::{InvalidBackupId, InvalidSnapshotName};
 use super::prepared::{PREPARE_TIMEOUT, PreparedBackup};
-use super::{BackupId, DATA_DIR, META_DIR, SnapshotManifest, SnapshotName};
+use super::{
+    BackupId, DATA_DIR, META_DIR, SNAPSHOTS_DIR, STORE_NAME_FILE, SnapshotManifest, SnapshotName, finished_erasures,
+};
 use common_cluster::ClusterState;
 use common_model::time::UnixNanos;
 use common_server::api::backups::BACKUP_SNAPSHOT_PREFIX;
@@ -79,7 +81,7 @@ impl SnapshotManager {
     /// Creates the manager and removes the leftovers of operations that a restart interrupted. `path` is the node's
     /// `--storageDataPath`; `cluster` is `None` on a standalone node.
     pub fn new(path: &Path, engine: Arc<Engine>, cluster: Option<ClusterSnapshotSource>) -> Self {
-        let folder = path.join("snapshots");
+        let folder = path.join(SNAPSHOTS_DIR);
         for leftover in [CREATING_DIR, DELETING_DIR] {
             drop(StagingDirGuard(folder.join(leftover)));
         }
@@ -139,6 +141,10 @@ impl SnapshotManager {
                 Some(cluster) => cluster.node.state(),
                 None => Some(self.engine.standalone_state()),
             };
+            if let Some(state) = &state {
+                manifest.deployment = self.deployment(state).await?;
+                manifest.finished_erasures = finished_erasures(state);
+            }
             let checkpoint = self.engine.checkpoint(staging_dir.join(DATA_DIR)).await?;
             let version = self.checkpoint_metadata(&staging_dir).await?;
             if let Some(id) = &id {
@@ -160,6 +166,25 @@ impl SnapshotManager {
             }
         }
         Err(SnapshotError::StateKeepsChanging)
+    }
+
+    /// Returns the id of this deployment in its backup location, if it has one.
+    async fn deployment(&self, state: &ClusterState) -> io::Result<Option<String>> {
+        let store = if state.is_standalone() {
+            let file = self.folder.with_file_name(STORE_NAME_FILE);
+            match blocking(move || fs::read_to_string(file)).await {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+                name => name?,
+            }
+        } else {
+            state.cluster.to_string()
+        };
+        Ok((!store.is_empty()).then(|| state.backup_owner.for_store(&store).deployment))
+    }
+
+    /// No snapshot is created or deleted until the guard is dropped.
+    pub(crate) async fn lock_changes(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.change_lock.lock().await
     }
 
     /// Hard-links the metadata into a directory, after the data. Returns the version of the cluster state in that
@@ -192,8 +217,14 @@ impl SnapshotManager {
     /// # Errors
     /// Fails if the directory cannot be read.
     pub async fn list(&self) -> Result<Vec<SnapshotManifest>, SnapshotError> {
+        let snapshots = self.list_directories().await?;
+        Ok(snapshots.into_iter().map(|(_, manifest)| manifest).collect())
+    }
+
+    /// Like [`Self::list`], with the directory of each snapshot, which an operator may have renamed.
+    pub(crate) async fn list_directories(&self) -> io::Result<Vec<(PathBuf, SnapshotManifest)>> {
         let folder = self.folder.clone();
-        Ok(blocking(move || read_manifests(&folder)).await?)
+        blocking(move || read_manifests(&folder)).await
     }
 
     /// Deletes a snapshot, which frees the space that only it still uses.
@@ -260,7 +291,7 @@ fn commit_snapshot(manifest: &SnapshotManifest, staging_dir: &Path, path: &Path)
     path.parent().map_or(Ok(()), sync_directory)
 }
 
-fn read_manifests(folder: &Path) -> io::Result<Vec<SnapshotManifest>> {
+fn read_manifests(folder: &Path) -> io::Result<Vec<(PathBuf, SnapshotManifest)>> {
     let entries = match fs::read_dir(folder) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -271,10 +302,10 @@ fn read_manifests(folder: &Path) -> io::Result<Vec<SnapshotManifest>> {
         let entry = entry?;
         let is_name = |name: &str| name.parse::<SnapshotName>().is_ok();
         if entry.file_name().to_str().is_some_and(is_name) {
-            manifests.push(SnapshotManifest::read(&entry.path())?);
+            manifests.push((entry.path(), SnapshotManifest::read(&entry.path())?));
         }
     }
-    manifests.sort_by(|a, b| a.name.cmp(&b.name));
+    manifests.sort_by(|(_, a), (_, b)| a.name.cmp(&b.name));
     Ok(manifests)
 }
 

@@ -1,8 +1,10 @@
 //! The manifest that describes a snapshot.
 
 use super::{MANIFEST_FILE, SnapshotName};
+use common_cluster::{ClusterState, ErasureId, ErasureRecord, ErasureStage};
 use common_server::api::snapshots::SnapshotInfo;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
@@ -28,6 +30,24 @@ pub struct SnapshotManifest {
     /// The ids of all members when the snapshot was created. Absent on a standalone node, and before 0.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<Vec<String>>,
+    /// The id under which the deployment copies erasure requests to the backup location. Absent if it has none yet, and
+    /// before 0.8.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deployment: Option<String>,
+    /// The erasure requests that a restore must not apply again. Absent before 0.8.0.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub finished_erasures: BTreeSet<ErasureId>,
+}
+
+/// Returns the erasure requests that a copy of the data, made after `state`, does not need after a restore.
+pub(crate) fn finished_erasures(state: &ClusterState) -> BTreeSet<ErasureId> {
+    let is_finished = |erasure: &&ErasureRecord| match erasure.stage {
+        ErasureStage::Erasing => false,
+        ErasureStage::Done => state.members.keys().all(|node| erasure.done_by.contains(node)),
+        ErasureStage::Withdrawn | ErasureStage::Expired => true,
+    };
+    let finished = state.erasures.0.iter().filter(is_finished);
+    finished.map(|erasure| erasure.request.id).collect()
 }
 
 impl SnapshotManifest {
@@ -41,6 +61,8 @@ impl SnapshotManifest {
             version: None,
             backup_id: None,
             members: None,
+            deployment: None,
+            finished_erasures: BTreeSet::new(),
         }
     }
 

@@ -1,7 +1,8 @@
 //! Restores a node's data directory from a snapshot.
 
 use super::{
-    DATA_DIR, MANIFEST_FILE, META_DIR, RESTORED_ERASURES_DIR, RestoreRecord, STORE_NAME_FILE, SnapshotManifest,
+    DATA_DIR, MANIFEST_FILE, META_DIR, RESTORED_ERASURES_DIR, RestoreRecord, RestoredErasures, STORE_NAME_FILE,
+    SnapshotManifest,
 };
 use std::fs::{self, File};
 use std::io;
@@ -132,16 +133,24 @@ impl StagedRestore {
     }
 }
 
-/// Atomically makes a copy of the snapshot in `from` the node's data.
+/// Atomically makes a copy of the snapshot in `from` the node's data. `collect_erasures` writes the requests that the
+/// snapshot lacks into the directory that it is given.
 ///
 /// # Errors
 /// Fails if the snapshot cannot be read or copied, or if it comes from another kind of node.
-pub(crate) async fn restore(staged: StagedRestore, from: &Path) -> io::Result<()> {
+pub(crate) async fn restore<F: Future<Output = io::Result<RestoredErasures>>>(
+    staged: StagedRestore,
+    from: &Path,
+    collect_erasures: impl FnOnce(SnapshotManifest, PathBuf) -> F,
+) -> io::Result<()> {
     let manifest = SnapshotManifest::read(from).map_err(|error| no_snapshot_error(from, &error))?;
     let source = from.to_owned();
     let target = staged.staging_dir(&manifest).await?;
+    let erasures_dir = target.join(RESTORED_ERASURES_DIR);
     tokio::task::spawn_blocking(move || copy_snapshot(&source, &target)).await??;
     let record = RestoreRecord {
+        // After the copy, so that requests made meanwhile are included.
+        erasures: collect_erasures(manifest.clone(), erasures_dir).await?,
         from: from.display().to_string(),
         name: manifest.name.clone(),
         created_unix_ms: manifest.made_unix_ms,
@@ -253,7 +262,7 @@ mod tests {
 
     async fn restore(path: &Path, from: &Path, mode: RestoreMode) -> io::Result<()> {
         match StagedRestore::begin(path, mode)? {
-            Some(staged) => super::restore(staged, from).await,
+            Some(staged) => super::restore(staged, from, async |_, _| Ok(RestoredErasures::default())).await,
             None => Ok(()),
         }
     }

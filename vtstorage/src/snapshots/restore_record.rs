@@ -57,7 +57,7 @@ pub struct NewerBackup {
     pub is_from_successor: bool,
 }
 
-/// The erasure requests in the backup location that the restored backup lacked.
+/// The erasure requests that the restored backup or snapshot lacked.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct RestoredErasures {
     pub applied: BTreeSet<ErasureId>,

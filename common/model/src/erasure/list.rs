@@ -10,7 +10,9 @@ use crate::span::Span;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-const LIST_FORMAT_VERSION: u32 = 1;
+const BASIC_FORMAT: u32 = 1;
+/// Some entries have the duration and the status of their span.
+const FORMAT_WITH_ENDINGS: u32 = 2;
 
 /// The traces or spans of one tenant to erase, and which part of them is erased.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -96,6 +98,12 @@ impl ErasureList {
         }
     }
 
+    /// True if the list needs a format that releases before 0.8.0 cannot read.
+    pub fn has_endings(&self) -> bool {
+        let mut spans = self.entries.iter().filter_map(|(_, span)| span.as_ref());
+        spans.any(ListedSpan::has_ending)
+    }
+
     fn lists_spans(&self) -> bool {
         self.target != ErasureTarget::Traces
     }
@@ -124,7 +132,7 @@ impl ErasureList {
         if !self.lists_spans() {
             return self.entries.contains(&(trace, None));
         }
-        let record = ListedSpan::from_span(span);
+        let record = ListedSpan::from_span(span).with_ending(span.ending());
         // Entries with the same span id are adjacent to the position where this record would be inserted.
         let has_id = |(entry_trace, listed): &&(TraceId, Option<ListedSpan>)| {
             *entry_trace == trace && listed.is_some_and(|listed| listed.id == record.id)
@@ -153,7 +161,11 @@ impl ErasureList {
     /// Like [`Self::to_text`], with the reason for the record of the request that submits the list.
     pub fn to_text_with_reason(&self, reason: Option<&str>) -> String {
         let header = ErasureListHeader {
-            format: LIST_FORMAT_VERSION,
+            format: if self.has_endings() {
+                FORMAT_WITH_ENDINGS
+            } else {
+                BASIC_FORMAT
+            },
             tenant: self.tenant.to_string(),
             target: self.target.clone(),
             entries: self.len(),
@@ -208,9 +220,9 @@ impl ErasureList {
         let mut lines = std::str::from_utf8(text).map_err(|error| invalid(1, &error))?.lines();
         let header: ErasureListHeader =
             serde_json::from_str(lines.next().unwrap_or_default()).map_err(|error| invalid(1, &error))?;
-        if header.format != LIST_FORMAT_VERSION {
+        if ![BASIC_FORMAT, FORMAT_WITH_ENDINGS].contains(&header.format) {
             let reason = format!(
-                "the list has format {}, but this release supports format {LIST_FORMAT_VERSION}",
+                "the list has format {}, but this release supports only up to {FORMAT_WITH_ENDINGS}",
                 header.format
             );
             return Err(invalid(1, &reason));

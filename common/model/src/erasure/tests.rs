@@ -1,7 +1,7 @@
 use super::*;
 use crate::ids::{SpanId, TenantId, TraceId};
 use crate::span::dedup::{DedupMode, MISSING_START_KEY, find_duplicates};
-use crate::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink};
+use crate::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use crate::time::UnixNanos;
 use crate::value::{AttrValue, Attribute};
 use std::sync::Arc;
@@ -56,6 +56,31 @@ fn listed_span_erases_exactly_the_records_of_the_same_span() {
             assert_eq!(is_erased, is_same, "{listed:?}\n{record:?}");
         }
     }
+}
+
+#[test]
+fn parallel_jobs_with_one_identity_are_erased_separately() {
+    let job = |start, seconds: u64, status_code| Span {
+        start: UnixNanos(start),
+        end: UnixNanos(start + seconds * 1_000_000_000),
+        status_code,
+        ..span()
+    };
+    let list_of_first = |stored: &[Span]| {
+        let mut list = ErasureList::new(TENANT, ErasureTarget::Spans);
+        list.add(span().trace_id, ListedSpan::for_trace(stored)[0]);
+        ErasureList::parse(list.to_text().as_bytes()).unwrap()
+    };
+    // With a start in whole seconds, the second job need not be stored yet.
+    for (start, stored) in [(101, 2), (7_000_000_000, 1)] {
+        let jobs = [job(start, 5, StatusCode::ERROR), job(start, 9, StatusCode::OK)];
+        let list = list_of_first(&jobs[..stored]);
+        let is_erased = |mut span: Span| list.apply(TENANT, &mut span) == ErasureVerdict::Erased;
+        assert_eq!(jobs.map(is_erased), [true, false]);
+        assert!(is_erased(job(start, 0, StatusCode::UNSET)), "an earlier state");
+        assert!(list.to_text().starts_with("{\"format\":2,") && list.to_ids().ends_with(" true (5000000000 2)"));
+    }
+    assert!(!list_of_first(&[span()]).has_endings());
 }
 
 #[test]

@@ -34,7 +34,7 @@ pub struct ErasureCounts {
     pub last_day: Option<String>,
 }
 
-/// A snapshot that may still contain the data. An erasure does not modify snapshots.
+/// A snapshot that may still contain the data. An erasure does not rewrite it, but a restore applies the request.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct AffectedSnapshot {
     /// The storage node that has the snapshot.
@@ -74,7 +74,7 @@ pub struct UncoveredCopies {
     /// The matches in each mirror of these members.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberMatches>,
-    /// Reasons why the filter may have missed spans, such as a replica that is down.
+    /// Reasons why the filter may have missed spans, such as a misspelled attribute.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub search_warnings: Vec<String>,
 }
@@ -143,7 +143,7 @@ pub struct ErasureEstimate {
 pub struct ErasureStatusResponse {
     /// Identifies the erasure request in URLs.
     pub number: u64,
-    /// `erasing`, or `done` once no query finds the data and no reachable node has it in a file.
+    /// `erasing`, or `done` once no node, snapshot, backup or bucket folder can return the listed data.
     #[schema(value_type = String)]
     pub state: ErasureProgressState,
     /// State of the tombstones, which drop erased spans that are sent again: `closed` (active), `withdrawn` or

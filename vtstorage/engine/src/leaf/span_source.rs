@@ -14,7 +14,7 @@ use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::otlp::ResourceCache;
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
+use common_plan::contract::{CaveatReason, QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::{QueryPlan, QueryShape};
 use futures::stream::{self, StreamExt};
 use std::sync::Arc;
@@ -66,10 +66,27 @@ fn view_for_plan(
     extent: Option<&Extent>,
 ) -> (StoreView, bool) {
     if context.is_for_erasure() {
-        return engine.view_for(VariantSelector::MostComplete, required_time_range(plan), extent);
+        // Before and after, because a part may be hidden or served again while the view is taken.
+        report_hidden_parts(engine, plan, context);
+        let view = engine.view_for(VariantSelector::MostComplete, required_time_range(plan), extent);
+        report_hidden_parts(engine, plan, context);
+        return view;
     }
     engine.record_query_start();
     engine.tenant_view(plan.tenant, required_time_range(plan), extent)
+}
+
+/// Adds a caveat for damaged data that the filter of an erasure cannot read, and that queries may find later. Unlike
+/// other queries, it cannot do without a part whose loss was accepted, or of which another replica has a copy.
+fn report_hidden_parts(engine: &Engine, plan: &QueryPlan, context: &QueryContext) {
+    if matches!(plan.shape, QueryShape::TracesById(_) | QueryShape::Catalog(_)) {
+        return;
+    }
+    let parts = engine.retried_parts();
+    if let Some(part) = parts.iter().find(|part| part.affects(plan.range, None)) {
+        let message = format!("partition {} has damaged data that may become readable again", part.day);
+        context.caveats().add(CaveatReason::OmittedData, &message);
+    }
 }
 
 /// Adds a caveat if the time range starts on a day that was evicted. It fails no count, because the operator has chosen

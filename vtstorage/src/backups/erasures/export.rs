@@ -4,6 +4,7 @@ use super::objects::{ErasureListing, ErasureObject, ErasureObjectKind, encode};
 use crate::backups::error::BackupError;
 use crate::backups::location::BackupCatalog;
 use crate::backups::service::BackupService;
+use crate::snapshots::finished_erasures;
 use bytes::Bytes;
 use common_cluster::{ErasureId, ErasureRecord, ErasureRegistry, ErasureRequest, ErasureStage};
 use std::collections::BTreeSet;
@@ -19,17 +20,13 @@ impl BackupService {
         let listing = location.list_erasures().await?;
         self.erasure_archive.objects.lock().clone_from(&listing.0);
         // Verifying the name may write and wait, so it is done only if there is work.
-        if missing_objects(registry, &listing, &self.deployment()?).is_empty() {
+        if missing_objects(registry, &listing, Some(&self.deployment()?)).is_empty() {
             return Ok(true);
         }
         let deployment = self.owned_deployment().await?;
         let mut has_all_lists = true;
-        for (object, request) in missing_objects(registry, &listing, &deployment) {
-            let content = if object.kind != ErasureObjectKind::Request {
-                Bytes::new()
-            } else if let Some(list) = self.engine.erasure_list(request.id).await? {
-                encode(request, &list)?
-            } else {
+        for (object, request) in missing_objects(registry, &listing, Some(&deployment)) {
+            let Some(content) = self.object_content(&object, request).await? else {
                 has_all_lists = false;
                 continue;
             };
@@ -42,6 +39,19 @@ impl BackupService {
             self.start_job().await?;
         }
         Ok(has_all_lists)
+    }
+
+    /// Returns `None` if this node does not have the request's list yet.
+    pub(super) async fn object_content(
+        &self,
+        object: &ErasureObject,
+        request: &ErasureRequest,
+    ) -> Result<Option<Bytes>, BackupError> {
+        if object.kind != ErasureObjectKind::Request {
+            return Ok(Some(Bytes::new()));
+        }
+        let list = self.engine.erasure_list(request.id).await?;
+        list.map(|list| encode(request, &list)).transpose()
     }
 
     /// Marks a request as revoked. Deleting its copy would not be enough: a predecessor may have another one, and a node
@@ -64,14 +74,9 @@ impl BackupService {
             .0
             .iter()
             .filter(|object| object.deployment == own && state.erasures.get(object.id).is_none());
-        let is_finished = |erasure: &&ErasureRecord| match erasure.stage {
-            ErasureStage::Erasing => false,
-            ErasureStage::Done => state.members.keys().all(|node| erasure.done_by.contains(node)),
-            ErasureStage::Withdrawn | ErasureStage::Expired => true,
-        };
-        let finished = state.erasures.0.iter().filter(is_finished);
-        let finished = finished.map(|erasure| erasure.request.id);
-        Ok(finished.chain(dropped.map(|object| object.id)).collect())
+        let mut finished = finished_erasures(&state);
+        finished.extend(dropped.map(|object| object.id));
+        Ok(finished)
     }
 
     /// Deletes the requests of this deployment and its confirmed predecessors that have ended, and that no backup lacks.
@@ -104,10 +109,11 @@ impl BackupService {
     }
 }
 
-fn missing_objects<'r>(
+/// The objects in a snapshot name no deployment.
+pub(super) fn missing_objects<'r>(
     registry: &'r ErasureRegistry,
     listing: &ErasureListing,
-    deployment: &str,
+    deployment: Option<&str>,
 ) -> Vec<(ErasureObject, &'r ErasureRequest)> {
     let copied = listing.ids(ErasureObjectKind::Request);
     let mut missing = Vec::new();
@@ -117,7 +123,10 @@ fn missing_objects<'r>(
             ErasureStage::Withdrawn if copied.contains(&erasure.request.id) => ErasureObjectKind::Withdrawn,
             ErasureStage::Withdrawn | ErasureStage::Expired => continue,
         };
-        let object = ErasureObject::new(&erasure.request, kind, deployment);
+        let object = ErasureObject {
+            deployment: deployment.map(str::to_owned),
+            ..ErasureObject::anonymous(&erasure.request, kind)
+        };
         if !listing.0.contains(&object) {
             missing.push((object, &erasure.request));
         }

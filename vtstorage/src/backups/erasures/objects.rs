@@ -23,7 +23,8 @@ pub(super) enum ErasureObjectKind {
 
 /// The name of an object: `erasures/<time>-<id>-<deployment>`, with a suffix for a marker.
 ///
-/// Release 0.4.0 wrote names without a deployment. It ignores the longer ones, so it cannot delete them.
+/// The names in a snapshot have no deployment, nor have those of release 0.4.0. That ignores the longer ones, so it
+/// cannot delete them.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct ErasureObject {
     pub(super) requested_at: u64,
@@ -35,10 +36,17 @@ pub(super) struct ErasureObject {
 impl ErasureObject {
     pub(super) fn new(request: &ErasureRequest, kind: ErasureObjectKind, deployment: &str) -> Self {
         Self {
+            deployment: Some(deployment.to_owned()),
+            ..Self::anonymous(request, kind)
+        }
+    }
+
+    pub(super) fn anonymous(request: &ErasureRequest, kind: ErasureObjectKind) -> Self {
+        Self {
             requested_at: request.requested_at,
             id: request.id,
             kind,
-            deployment: Some(deployment.to_owned()),
+            deployment: None,
         }
     }
 
@@ -76,11 +84,15 @@ impl ErasureObject {
     /// Times cannot decide this. A backup has the spans that were sent again after a withdrawal, which must stay, and it
     /// lacks the old requests that a later takeover brought. Times are used only for what release 0.4.0 wrote.
     pub(super) fn may_be_missing_from(&self, backup: &BackupRecord) -> bool {
-        let may_be_newer = backup.created_unix_ms / 1_000 <= self.requested_at.saturating_add(CLOCK_MARGIN_SECONDS);
+        let may_be_newer = self.may_be_newer_than(backup.created_unix_ms);
         match &backup.finished_erasures {
             Some(finished) => !finished.contains(&self.id) && (self.deployment.is_some() || may_be_newer),
             None => may_be_newer,
         }
+    }
+
+    pub(super) fn may_be_newer_than(&self, unix_ms: u64) -> bool {
+        unix_ms / 1_000 <= self.requested_at.saturating_add(CLOCK_MARGIN_SECONDS)
     }
 
     /// True if the request has ended and was dropped from the full `registry`.

@@ -7,16 +7,17 @@
 
 use super::objects::{ErasureObject, ErasureObjectKind};
 use super::outage::{reason_for_client, within};
+use super::snapshots::MissingObject;
 use crate::backups::blocking;
 use crate::backups::error::BackupError;
 use crate::backups::location::BackupLocation;
 use crate::backups::service::BackupService;
 use crate::lifecycle::ErasureArchive;
 use crate::snapshots::RestoreRecord;
-use common_cluster::{ErasureBackupReport, ErasureRecord, ErasureRegistry, ErasureRequest};
+use common_cluster::{ErasureBackupReport, ErasureId, ErasureRecord, ErasureRegistry, ErasureRequest};
 use common_macros::boxed_async;
 use common_plan::contract::WriteError;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Select nodes wait 30 seconds for a withdrawal.
@@ -49,12 +50,28 @@ impl ErasureArchive for BackupService {
         report
     }
 
+    async fn find_uncopied(&self, registry: &ErasureRegistry) -> Result<BTreeMap<ErasureId, String>, WriteError> {
+        let missing = self.missing_from_snapshots(registry).await;
+        let missing = missing.map_err(|error| WriteError::Storage(format!("cannot read the snapshots: {error}")))?;
+        let mut reasons = BTreeMap::new();
+        for MissingObject { snapshot, object, .. } in missing {
+            let name = snapshot.file_name().unwrap_or_default().display();
+            reasons.insert(
+                object.id,
+                format!("the request has not been copied to snapshot {name} yet"),
+            );
+        }
+        for erasure in registry.active() {
+            if self.location().is_ok() && !self.is_in_location(&erasure.request) {
+                let reason = "the request has not been copied to the backup location yet";
+                reasons.insert(erasure.request.id, reason.to_owned());
+            }
+        }
+        Ok(reasons)
+    }
+
     async fn ensure_copied(&self, erasure: &ErasureRecord) -> Result<(), WriteError> {
-        let is_copied = self.deployment().is_ok_and(|own| {
-            let copy = ErasureObject::new(&erasure.request, ErasureObjectKind::Request, &own);
-            self.erasure_archive.objects.lock().contains(&copy)
-        });
-        if is_copied {
+        if self.is_in_location(&erasure.request) {
             return Ok(());
         }
         let registry = ErasureRegistry(vec![erasure.clone()]);
@@ -73,9 +90,15 @@ impl ErasureArchive for BackupService {
     }
 
     async fn revoke(&self, request: &ErasureRequest) -> Result<(), WriteError> {
-        let written = within(WRITE_TIMEOUT, self.write_revocation(request)).await;
-        written.map_err(|error| {
-            tracing::warn!(%error, "cannot revoke an erasure request in the backup location");
+        let revoke = async {
+            self.revoke_in_snapshots(request).await?;
+            match self.write_revocation(request).await {
+                Err(BackupError::NotConfigured) => Ok(()),
+                written => written,
+            }
+        };
+        within(WRITE_TIMEOUT, revoke).await.map_err(|error| {
+            tracing::warn!(%error, "cannot revoke an erasure request in a snapshot or the backup location");
             let reason = reason_for_client(&error);
             WriteError::Invalid(format!(
                 "the erasure request is withdrawn, but a restore may still apply it: {reason}"
@@ -85,6 +108,13 @@ impl ErasureArchive for BackupService {
 }
 
 impl BackupService {
+    fn is_in_location(&self, request: &ErasureRequest) -> bool {
+        self.deployment().is_ok_and(|own| {
+            let copy = ErasureObject::new(request, ErasureObjectKind::Request, &own);
+            self.erasure_archive.objects.lock().contains(&copy)
+        })
+    }
+
     async fn find_affected_backups(
         &self,
         location: &BackupLocation,
@@ -144,7 +174,7 @@ impl BackupService {
     fn restore_warning(&self, restore: &RestoreRecord, erasure: Option<&ErasureRecord>) -> Option<String> {
         if erasure.is_some_and(|erasure| restore.erasures.applied.contains(&erasure.request.id)) {
             return Some(format!(
-                "the restore of backup {} applied this request by its ids. Matching spans that the original no longer \
+                "the restore of {} applied this request by its ids. Matching spans that the original no longer \
                  had at the time of the request may be back: run its filter again",
                 restore.name
             ));

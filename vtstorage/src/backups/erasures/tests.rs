@@ -6,7 +6,10 @@ use crate::backups::tasks::TaskProgress;
 use crate::backups::{BackupConfig, BackupService, ConfiguredBackups};
 use crate::lifecycle::{ErasureService, LocalMetadataStore, TieringConfig};
 use crate::snapshots::{RestoreMode, RestoreRecord, SnapshotConfig, SnapshotManager};
-use common_cluster::{ErasureAdmin as _, ErasureBackupReport, ErasureId, ErasureRecord, ErasureRequest, ErasureStage};
+use common_cluster::{
+    ErasureAdmin as _, ErasureBackupReport, ErasureId, ErasureProgress, ErasureRecord, ErasureRequest, ErasureStage,
+    ErasureStep,
+};
 use common_model::erasure::{ErasureList, ErasureTarget, sha256};
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
@@ -31,11 +34,14 @@ struct TestStore {
 
 impl TestStore {
     async fn start(location: &TempDir, backup: Option<&str>) -> Self {
+        let from = backup.map(|name| format!("file://{}/{name}", location.path().display()).into());
+        Self::start_from(location, from).await
+    }
+
+    async fn start_from(location: &TempDir, storage_restore_from: Option<PathBuf>) -> Self {
         let data = tempdir().unwrap();
         let url = format!("file://{}", location.path().display());
-        let restore = SnapshotConfig {
-            storage_restore_from: backup.map(|name| format!("{url}/{name}").into()),
-        };
+        let restore = SnapshotConfig { storage_restore_from };
         let config = BackupConfig {
             backup_url: Some(url),
             ..BackupConfig::default()
@@ -88,6 +94,17 @@ impl TestStore {
         Box::pin(self.backups.commit(name, vec![uploaded.manifest], false))
             .await
             .unwrap();
+    }
+
+    /// Returns the directory of the snapshot.
+    async fn snapshot(&self, name: &str) -> PathBuf {
+        let snapshots = &self.backups.snapshots;
+        snapshots.create(Some(name.parse().unwrap())).await.unwrap();
+        snapshots.directory(&name.parse().unwrap())
+    }
+
+    async fn progress(&self, trace: u64) -> ErasureProgress {
+        self.erasure.report().await.unwrap().progress[&ErasureId(trace)].clone()
     }
 
     /// Deletes a backup, or only collects garbage.
@@ -340,4 +357,57 @@ async fn a_copied_request_is_withdrawn_while_the_location_is_unusable() {
     fs::write(&folder, "not a directory").unwrap();
     original.erasure.withdraw(ErasureId(0)).await.unwrap();
     original.wait_for(0, ErasureStage::Withdrawn).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_erasure_is_not_done_until_every_restore_would_apply_it() {
+    let location = tempdir().unwrap();
+    let store = TestStore::original(&location).await;
+    store.snapshot("sunday").await;
+    store.submit(0).await;
+    store.wait_for(0, ErasureStage::Done).await;
+    let assert_waits_for = async |place: &str| {
+        let progress = store.progress(0).await;
+        assert_eq!(progress.step, ErasureStep::Hidden);
+        assert!(progress.last_error.unwrap().contains(place));
+    };
+    assert_waits_for("the backup location").await;
+    store.export().await;
+    assert_waits_for("snapshot").await;
+    let done = async {
+        while store.progress(0).await.step != ErasureStep::Clean {
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::select! {
+        () = store.backups.maintain_snapshots() => unreachable!(),
+        done = timeout(Duration::from_secs(60), done) => done.unwrap(),
+    }
+    store.snapshot("later").await;
+    assert_eq!(store.progress(0).await.step, ErasureStep::Clean);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_applies_the_requests_in_the_configured_location() {
+    let [old_location, location] = [(); 2].map(|()| tempdir().unwrap());
+    let original = TestStore::original(&old_location).await;
+    // This trace is sent again after its erasure, and must stay.
+    original.erase(1).await;
+    original.wait_for(1, ErasureStage::Done).await;
+    original.erasure.withdraw(ErasureId(1)).await.unwrap();
+    original.export().await;
+    wait_until(|| original.backups.engine.erasure_step(ErasureId(1)).is_none()).await;
+    let again = message("shop", [spans(1, 1, 1), spans(3, 1, 1)].concat());
+    write(&original.backups.engine, again).await.unwrap();
+    // No job writes into this snapshot, as if it were a copy.
+    let snapshot = original.snapshot("sunday").await;
+    original.erase(0).await;
+    // As if --backup.url had changed after the backup.
+    fs::rename(old_location.path().join("erasures"), location.path().join("erasures")).unwrap();
+
+    let from_snapshot = TestStore::start_from(&location, Some(snapshot)).await;
+    from_snapshot.assert_has(&[1, 2, 3]);
+    let backup = format!("file://{}/monday", old_location.path().display());
+    let from_backup = TestStore::start_from(&location, Some(backup.into())).await;
+    from_backup.assert_has(&[2]);
 }

@@ -8,11 +8,12 @@ use crate::snapshots::SnapshotManager;
 use bytes::Bytes;
 use common_cluster::{
     ClusterCommand, ClusterState, ErasureAdmin, ErasureBackupReport, ErasureChange, ErasureId, ErasureProgress,
-    ErasureRecord, ErasureReport, ErasureRequest, ErasureStep, FolderOwnership,
+    ErasureRecord, ErasureRegistry, ErasureReport, ErasureRequest, ErasureStep, FeatureLevel, FolderOwnership,
 };
 use common_macros::boxed_async;
 use common_model::erasure::{ErasureList, sha256};
 use common_plan::contract::{QueryError, WriteError};
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use vtstorage_engine::store::Engine;
 
@@ -20,16 +21,19 @@ use vtstorage_engine::store::Engine;
 /// submit the request.
 const MAX_UNREFERENCED_LISTS: usize = 64;
 
-/// The backup location, which keeps copies of the erasure requests for restores.
+/// The backup location and the snapshots, which keep copies of the erasure requests for restores.
 #[boxed_async]
 pub trait ErasureArchive: Send + Sync + 'static {
     /// See [`ErasureAdmin::report_backups`]. Failures become warnings in the report.
     async fn report_backups(&self, erasure: Option<&ErasureRecord>) -> ErasureBackupReport;
 
+    /// Returns the requests that a restore would not apply yet, each with the reason.
+    async fn find_uncopied(&self, registry: &ErasureRegistry) -> Result<BTreeMap<ErasureId, String>, WriteError>;
+
     /// Returns once the location has a copy of an active request, or at once if there is no location.
     async fn ensure_copied(&self, erasure: &ErasureRecord) -> Result<(), WriteError>;
 
-    /// Stops restores from applying a request that has ended.
+    /// Stops restores of backups, and of this node's snapshots, from applying a request that has ended.
     async fn revoke(&self, request: &ErasureRequest) -> Result<(), WriteError>;
 }
 
@@ -166,12 +170,22 @@ impl ErasureAdmin for ErasureService {
         let snapshots = snapshots.map_err(|error| WriteError::Storage(format!("cannot list snapshots: {error}")))?;
         let mut progress = self.engine.erasure_progress();
         let last_error = self.runner.last_error();
+        let mut uncopied = match self.archive.get() {
+            Some(archive) => archive.find_uncopied(&current.erasures).await?,
+            None => BTreeMap::new(),
+        };
         for erasure in current.erasures.active() {
             let progress = progress.entry(erasure.request.id).or_default();
             if progress.step < ErasureStep::Clean {
                 progress.last_error.clone_from(&last_error);
-            } else {
-                self.add_object_storage_progress(erasure, progress);
+                continue;
+            }
+            self.add_object_storage_progress(erasure, progress);
+            // The cluster state does not wait for these two, so that partitions keep moving.
+            let uncopied = uncopied.remove(&erasure.request.id);
+            if uncopied.is_some() || self.engine.may_hide_erased_data(erasure.request.id) {
+                progress.step = progress.step.min(ErasureStep::Hidden);
+                progress.last_error = progress.last_error.take().or(uncopied);
             }
         }
         let tiering = self.engine.cold_partitions();
@@ -213,9 +227,17 @@ impl ErasureAdmin for ErasureService {
         let hash = request.list_sha256.clone();
         let read = move || ErasureList::parse(&text).ok().filter(|_| sha256(&text) == hash);
         let list = tokio::task::spawn_blocking(read).await.ok().flatten();
-        if !list.is_some_and(|list| list.tenant() == request.tenant && *list.target() == request.target) {
+        let Some(list) = list.filter(|list| list.tenant() == request.tenant && *list.target() == request.target) else {
             return Err(WriteError::Invalid(
                 "the erasure request does not match its list".to_owned(),
+            ));
+        };
+        let state = self.metadata.require_state()?;
+        if list.has_endings() && !state.is_standalone() && state.level < FeatureLevel::DURABILITY {
+            return Err(WriteError::Invalid(
+                "some of these spans differ from others only in their duration: upgrade all storage nodes to 0.8.0, or \
+                 erase whole traces"
+                    .to_owned(),
             ));
         }
         self.commit(ErasureChange::Submit(request.into())).await

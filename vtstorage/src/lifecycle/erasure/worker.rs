@@ -117,6 +117,7 @@ impl ErasureService {
                     self.is_pending_on_disk(erasure)
                         || self.is_pending_in_object_storage(erasure)
                         || self.has_undeletable_copies(erasure)
+                        || self.engine.may_hide_erased_data(erasure.request.id)
                 };
                 gauge!("vt_erasures_pending").set(state.erasures.active().filter(is_pending).count() as f64);
                 gauge!("vt_erasures_in_force").set(state.erasures.active().count() as f64);

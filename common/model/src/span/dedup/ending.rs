@@ -28,7 +28,7 @@ impl SpanEnding {
     }
 
     /// True if one span may have both endings, in either order.
-    pub(super) fn is_compatible_with(self, other: Self) -> bool {
+    pub(crate) fn is_compatible_with(self, other: Self) -> bool {
         self.max(other).supersedes(self.min(other))
     }
 

@@ -23,7 +23,7 @@ enum ReplicaOutcome {
 }
 
 /// Reads the slots of `extent` from all their replicas. A node that cannot be read causes a caveat instead of an error,
-/// because an erasure must be possible during an outage.
+/// because an erasure by id must be possible during an outage. The caller rejects the result of a filter.
 pub(super) async fn execute(fanout: FanoutContext, plan: QueryPlan, extent: Extent) -> Result<(), QueryError> {
     let mut state = fanout.state()?;
     let mut outcomes = read_members(&fanout, &state, &plan, &extent).await?;
@@ -39,10 +39,7 @@ pub(super) async fn execute(fanout: FanoutContext, plan: QueryPlan, extent: Exte
             ReplicaOutcome::Down => "is down, and was not searched",
             ReplicaOutcome::Failed => "could not be searched",
         };
-        let message = format!(
-            "storage node {} {problem}, so the filter may miss spans of failed requests; count again when the node is in sync",
-            member.addr
-        );
+        let message = format!("storage node {} {problem}", member.addr);
         fanout.output.context.caveats().add(CaveatReason::OmittedData, &message);
     }
     Ok(())

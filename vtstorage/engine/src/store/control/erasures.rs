@@ -72,6 +72,13 @@ impl ErasureControl {
         self.tracked.lock().get(&id).map(|tracked| tracked.progress.step)
     }
 
+    /// True if the request's pass has finished, but left damaged files unchanged.
+    pub(crate) fn has_skipped_files(&self, id: ErasureId) -> bool {
+        let tracked = self.tracked.lock();
+        let progress = tracked.get(&id).map(|tracked| &tracked.progress);
+        progress.is_some_and(|progress| progress.step == ErasureStep::Clean && progress.last_error.is_some())
+    }
+
     pub(crate) fn progress(&self) -> BTreeMap<ErasureId, ErasureProgress> {
         let tracked = self.tracked.lock();
         tracked

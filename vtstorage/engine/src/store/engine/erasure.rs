@@ -2,11 +2,12 @@
 
 use super::Engine;
 use crate::store::control::background::{self, blocking};
+use crate::store::disk::corruption_record::CorruptPart;
 use bytes::Bytes;
 use common_cluster::{ErasureId, ErasureProgress, ErasureRegistry, ErasureRequest, ErasureStage, ErasureStep};
 use common_model::date::Date;
 use common_model::erasure::{ErasureList, TombstoneSet};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 
@@ -91,6 +92,17 @@ impl Engine {
         let mut done = erasures.0.iter().filter(|erasure| erasure.stage == ErasureStage::Done);
         let overdue = done.find(|erasure| self.erasure_step(erasure.request.id) < Some(ErasureStep::Hidden));
         overdue.map(|erasure| erasure.number)
+    }
+
+    /// True if the pass of a request had to skip damaged files, and the store has damaged data that it may serve again.
+    /// Only the request's tombstones then keep the erased data out.
+    pub fn may_hide_erased_data(&self, id: ErasureId) -> bool {
+        self.inner.erasures.has_skipped_files(id) && !self.retried_parts().is_empty()
+    }
+
+    /// Returns the damaged parts that are served again if they become readable, even if their loss was accepted.
+    pub(crate) fn retried_parts(&self) -> BTreeSet<CorruptPart> {
+        self.inner.blocks.corruption().parts_to_retry()
     }
 
     /// Returns the first day that must stay on disk.

@@ -76,6 +76,9 @@ impl Eraser {
         let (corrupt, healthy): (Vec<Date>, Vec<Date>) = days
             .iter()
             .partition(|day| self.blocks.corruption().is_compaction_blocked(**day));
+        // The pass cannot tell which traces a hidden part has, so these count on any day.
+        let hidden_parts = self.blocks.corruption().parts_to_retry();
+        let corrupt: BTreeSet<Date> = hidden_parts.iter().map(|part| part.day).chain(corrupt).collect();
         let corrupt = corrupt
             .into_iter()
             .filter(|day| self.context.rocks.has_family(&Partition::new(*day).chunks));

@@ -11,8 +11,11 @@ use common_model::erasure::{ErasureList, ErasureTarget, ListedSpan, sha256};
 use common_model::ids::TenantId;
 use common_model::span::Span;
 use common_model::time::TimeRange;
+use common_plan::contract::{PlanOptions, QueryContext, collect};
+use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::BlockId;
 
@@ -125,13 +128,44 @@ async fn spans_that_were_erased_meanwhile_do_not_return() {
         entries: 1,
         traces: 1,
         spans: 1,
-        days: [TODAY].into(),
+        // The hidden block has kept its day from being counted.
+        days: [].into(),
         unsearched: [].into(),
     };
     engine.store_erasure_list(request.id, text.into()).await.unwrap();
     engine.hide_erased(vec![request]).await.unwrap();
+    engine.purge_erased().await.unwrap();
+    assert!(engine.may_hide_erased_data(ErasureId(1)));
     fault.end(&engine);
+    engine.retry_corrupt_parts().await.unwrap();
+    assert!(!engine.may_hide_erased_data(ErasureId(1)));
     assert_served_after_retry(engine, dir.path(), &expected).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_filter_of_an_erasure_reports_a_hidden_block_whose_loss_was_accepted() {
+    let dir = tempfile::tempdir().unwrap();
+    let (engine, fault) = store_with_hidden_block(dir.path()).await;
+    engine.accept_loss(engine.corrupt_parts()).await.unwrap();
+    let missing_data = async |range| {
+        let context = QueryContext::new(Duration::from_secs(60), 64 << 20).with_options(PlanOptions {
+            for_erasure: true,
+            ..PlanOptions::default()
+        });
+        let plan = QueryPlan {
+            tenant: TenantId(0),
+            range,
+            filter: SpanFilter::All,
+            shape: QueryShape::Columns,
+        };
+        collect(&*engine, plan, context.clone()).await.unwrap();
+        context.caveats().missing_data_cause()
+    };
+    assert!(missing_data(TimeRange::ALL).await.unwrap().contains("damaged data"));
+    assert_eq!(missing_data((TODAY - 1).time_range()).await, None);
+    fault.end(&engine);
+    engine.retry_corrupt_parts().await.unwrap();
+    assert_eq!(missing_data(TimeRange::ALL).await, None);
 }
 
 #[tokio::test(flavor = "multi_thread")]
