@@ -4,6 +4,10 @@
 #   OTLP         localhost:4317 (gRPC), localhost:4318 (HTTP), of the OpenTelemetry Collector
 #   Jaeger API   http://localhost:10471/select/jaeger
 #   Prometheus   http://localhost:9090
+#
+# Queries need the query token, which is also the password of Grafana's user `admin`. This prints it:
+#
+#   docker compose -f deploy/compose/compose.yaml exec vtselect cat /etc/vt/query/token
 name: vt
 
 x-storage: &storage
@@ -16,12 +20,34 @@ x-storage: &storage
   ulimits: &limits {nofile: 65536}
   # The command is that of the image.
   healthcheck: &health {interval: 5s, retries: 24}
+  environment: &secret {VT_cluster_secretFile: /etc/vt/cluster/secret}
+  depends_on: {secrets: {condition: service_completed_successfully}}
 
 services:
+  # Generates the cluster secret and the query token once. They last as long as their volumes.
+  secrets:
+    image: *image
+    pull_policy: never
+    build: {context: ../.., dockerfile: deploy/docker/Dockerfile}
+    # A new volume belongs to root.
+    user: "0"
+    cap_drop: [ALL]
+    network_mode: none
+    healthcheck: {disable: true}
+    volumes: ["cluster-secret:/etc/vt/cluster", "query-token:/etc/vt/query"]
+    command:
+      - /bin/bash
+      - -euo
+      - pipefail
+      - -c
+      - |
+        for file in /etc/vt/cluster/secret /etc/vt/query/token; do
+          [ -s "$$file" ] || head -c 33 /dev/urandom | base64 >"$$file"
+        done
+
   vtstorage-1:
     <<: *storage
-    build: {context: ../.., dockerfile: deploy/docker/Dockerfile}
-    volumes: ["storage-1:/storage"]
+    volumes: ["storage-1:/storage", "cluster-secret:/etc/vt/cluster:ro"]
     command:
       - /usr/local/bin/vtstorage
       - --storageDataPath=/storage
@@ -31,7 +57,7 @@ services:
       - --cluster.advertiseAddr=vtstorage-1:10491
   vtstorage-2:
     <<: *storage
-    volumes: ["storage-2:/storage"]
+    volumes: ["storage-2:/storage", "cluster-secret:/etc/vt/cluster:ro"]
     command:
       - /usr/local/bin/vtstorage
       - --storageDataPath=/storage
@@ -41,7 +67,7 @@ services:
       - --cluster.advertiseAddr=vtstorage-2:10491
   vtstorage-3:
     <<: *storage
-    volumes: ["storage-3:/storage"]
+    volumes: ["storage-3:/storage", "cluster-secret:/etc/vt/cluster:ro"]
     command:
       - /usr/local/bin/vtstorage
       - --storageDataPath=/storage
@@ -56,6 +82,8 @@ services:
     restart: unless-stopped
     healthcheck: *health
     ulimits: *limits
+    environment: *secret
+    volumes: ["cluster-secret:/etc/vt/cluster:ro"]
     command:
       - /usr/local/bin/vtinsert
       - --storageNode=vtstorage-1:10491,vtstorage-2:10491,vtstorage-3:10491
@@ -67,9 +95,12 @@ services:
     restart: unless-stopped
     healthcheck: *health
     ulimits: *limits
+    environment: *secret
     ports: ["10471:10471"]
+    volumes: ["cluster-secret:/etc/vt/cluster:ro", "query-token:/etc/vt/query:ro"]
     command:
       - /usr/local/bin/vtselect
+      - --auth.queryTokenFile=/etc/vt/query/token
       - --storageNode=vtstorage-1:10491,vtstorage-2:10491,vtstorage-3:10491
     depends_on: [vtstorage-1, vtstorage-2, vtstorage-3]
 
@@ -90,7 +121,8 @@ services:
     command:
       - --config.file=/etc/prometheus/prometheus.yaml
       - --web.enable-remote-write-receiver
-    ports: ["9090:9090"]
+    # It has no authentication, and stores metrics of spans.
+    ports: ["127.0.0.1:9090:9090"]
     volumes:
       - ./prometheus.yaml:/etc/prometheus/prometheus.yaml:ro
       - ../alerts/rules.yaml:/etc/prometheus/rules.yaml:ro
@@ -101,22 +133,26 @@ services:
     command:
       - -rule=/etc/vmalert/rules.yaml
       - -datasource.url=http://vtselect:10471
+      - -datasource.bearerTokenFile=/etc/vt/query/token
       - -remoteWrite.url=http://prometheus:9090
       - -notifier.blackhole
-    volumes: ["../vmalert/rules.yaml:/etc/vmalert/rules.yaml:ro"]
+    volumes: ["../vmalert/rules.yaml:/etc/vmalert/rules.yaml:ro", "query-token:/etc/vt/query:ro"]
     depends_on: [vtselect, prometheus]
   grafana:
     image: grafana/grafana:12.3.0
     restart: unless-stopped
-    environment: {GF_AUTH_ANONYMOUS_ENABLED: "true", GF_AUTH_ANONYMOUS_ORG_ROLE: Admin}
+    environment: {GF_SECURITY_ADMIN_PASSWORD__FILE: /etc/vt/query/token}
     ports: ["3000:3000"]
     volumes:
       - ../grafana/provisioning/datasources.yaml:/etc/grafana/provisioning/datasources/vt.yaml:ro
       - ../grafana/provisioning/dashboards.yaml:/etc/grafana/provisioning/dashboards/vt.yaml:ro
       - ../grafana/dashboards:/var/lib/grafana/dashboards:ro
+      - query-token:/etc/vt/query:ro
     depends_on: [vtselect, prometheus]
 
 volumes:
+  cluster-secret:
+  query-token:
   storage-1:
   storage-2:
   storage-3:

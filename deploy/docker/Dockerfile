@@ -32,6 +32,8 @@ USER 1000:1000
 VOLUME /storage
 # Not --otlpGRPCListenAddr, which would override a user's setting, and fail if a Collector in the host's network has the port.
 ENV VT_otlp_optionalListenAddr=:4318
+# Queries then need the token in /storage/query.token.
+ENV VT_listenOnAllInterfaces=true
 EXPOSE 4317 4318 10428 10471 10481 10491
 # vtctl reads the flags of the container's server, and checks only that one.
 HEALTHCHECK --interval=10s --timeout=10s --start-period=120s \

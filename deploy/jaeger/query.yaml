@@ -19,7 +19,8 @@ extensions:
         grpc:
           endpoint: "${env:VT_SELECT}"
           tls: { insecure: true }
-          # Credentials. To choose a tenant, add a header such as AccountID: "1".
+          # The query token, which vt needs beyond loopback, or the token of a user.
+          # To choose a tenant, add a header such as AccountID: "1".
           # headers: { authorization: "Bearer ${env:VT_TOKEN}" }
     # For the Monitor tab
     metric_backends:

@@ -1,6 +1,6 @@
 # Recording and alerting rules over spans, for vmalert:
 #   vmalert -rule=rules.yaml -datasource.url=http://vtselect:10471 -remoteWrite.url=http://prometheus:9090 \
-#     -notifier.url=http://alertmanager:9093
+#     -datasource.bearerTokenFile=query.token -notifier.url=http://alertmanager:9093
 # vmalert adds the path /api/v1/write by itself. Prometheus accepts the samples only with --web.enable-remote-write-receiver.
 # A span arrives after it ends, so the rules select spans by their end. Otherwise they would miss slow requests and timeouts.
 # `_time` only limits how long ago a span may have started. If you change `interval`, also change `now-1m` and the divisor 60.

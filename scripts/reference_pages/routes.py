@@ -79,7 +79,10 @@ def running_servers(binaries: Path, *flags: str) -> Iterator[dict[str, Server]]:
     with contextlib.ExitStack() as stack:
         for storage_nodes in (0, 1):
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-            deployment = ProbedDeployment(binaries, folder, storage_nodes, flags)
+            secret = folder / "secret"
+            secret.write_text("a cluster with users needs a secret")
+            cluster_flags = [f"--cluster.secretFile={secret}"] if storage_nodes else []
+            deployment = ProbedDeployment(binaries, folder, storage_nodes, (*flags, *cluster_flags))
             stack.callback(deployment.stop)
             deployment.start()
             for component, address in deployment.addresses().items():

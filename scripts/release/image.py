@@ -22,7 +22,7 @@ HTTP_PORTS = [10428, 10491, 10481, 10471]
 def runtime_config(version: str) -> Json:
     return {
         "User": f"{USER}:{USER}",
-        "Env": ["PATH=/usr/local/bin:/usr/bin", "VT_otlp_optionalListenAddr=:4318"],
+        "Env": ["PATH=/usr/local/bin:/usr/bin", "VT_otlp_optionalListenAddr=:4318", "VT_listenOnAllInterfaces=true"],
         "Cmd": ["/usr/local/bin/vtsingle", "--storageDataPath=/storage"],
         "WorkingDir": "/",
         "Volumes": {"/storage": {}},

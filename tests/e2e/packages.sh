@@ -149,5 +149,15 @@ if [ "$root" = "$dir/debian" ]; then
     kill_node "$name"
   done
   expect test ! -e "$(data_path vtsingle)"
+
+  # A cluster node that would not start again keeps its version.
+  new_root without-secret
+  package --install "$dir/before.deb"
+  mkdir -p "$root/etc/systemd/system/multi-user.target.wants"
+  ln -s /usr/lib/systemd/system/vtinsert.service "$root/etc/systemd/system/multi-user.target.wants/"
+  if (package --install "$dir"/packages/*.deb) 2>/dev/null; then fail 'the upgrade of a node without a secret succeeded'; fi
+  expect grep -q 'set cluster.secretFile in /etc/vt/vtinsert.toml' "$dir/dpkg.log"
+  printf 'cluster.secretFile = "/etc/vt/secret"\n' >>"$root/etc/vt/vtinsert.toml"
+  package --force-confold --install "$dir"/packages/*.deb
   printf 'upgrade and removal of the .deb work\n'
 fi

@@ -142,13 +142,14 @@ impl ClusterLayout {
     }
 
     /// Like [`Self::start`], but on hosts of `network`. `hosts` lists those of the storage nodes, then the insert
-    /// nodes, then the select nodes.
+    /// nodes, then the select nodes. The nodes get a secret, and queries need no token.
     ///
     /// # Panics
     /// If a node fails to start. The message includes its log.
-    pub fn start_on(self, network: &IsolatedNetwork, hosts: &[u8]) -> Cluster {
+    pub fn start_on(mut self, network: &IsolatedNetwork, hosts: &[u8]) -> Cluster {
+        self.select_flags.push("--auth.anonymousQueries".to_owned());
         let mut endpoints = hosts.iter().zip(FIRST_PORT..);
-        self.start_at(&mut move || {
+        self.with_secret(network.folder()).start_at(&mut move || {
             let (host, port) = endpoints.next().expect("a host for each node");
             NodeLocation {
                 addr: (network.addr(*host), port).into(),

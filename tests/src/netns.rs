@@ -5,6 +5,7 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsFd;
+use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -13,6 +14,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 pub struct IsolatedNetwork {
     name: String,
     hosts: u8,
+    folder: tempfile::TempDir,
 }
 
 impl IsolatedNetwork {
@@ -27,6 +29,7 @@ impl IsolatedNetwork {
         let network = Self {
             name: format!("vt{}x{number}", std::process::id()),
             hosts,
+            folder: tempfile::tempdir().expect("temporary directory"),
         };
         let hub = network.hub();
         if !ip(&["netns", "add", &hub]) {
@@ -53,6 +56,11 @@ impl IsolatedNetwork {
         }
         enter(&hub);
         Some(network)
+    }
+
+    /// A folder for files that the hosts share.
+    pub fn folder(&self) -> &Path {
+        self.folder.path()
     }
 
     /// The address of a host.

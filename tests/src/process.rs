@@ -53,6 +53,8 @@ pub struct ServerOptions {
     binary_dir: Option<PathBuf>,
     /// Listen address. `None` uses any free port.
     addr: Option<SocketAddr>,
+    /// True if no flag sets the listen addresses.
+    has_default_addrs: bool,
     /// Wrapper command that launches the binary, such as `ip netns exec NAME`.
     prefix: Vec<OsString>,
     flags: Vec<OsString>,
@@ -80,6 +82,12 @@ impl ServerOptions {
     /// Listens on `addr` instead of any free port.
     pub fn addr(mut self, addr: SocketAddr) -> Self {
         self.addr = Some(addr);
+        self
+    }
+
+    /// Leaves the listen addresses to the binary. Their ports are fixed, so a server that starts needs its own network.
+    pub fn default_addrs(mut self) -> Self {
+        self.has_default_addrs = true;
         self
     }
 
@@ -177,13 +185,16 @@ impl ServerOptions {
             }
             None => Command::new(path),
         };
-        let addr = self.addr.unwrap_or_else(|| SocketAddr::from(([127, 0, 0, 1], 0)));
+        if !self.has_default_addrs {
+            let addr = self.addr.unwrap_or_else(|| SocketAddr::from(([127, 0, 0, 1], 0)));
+            command
+                .arg(format!("--httpListenAddr={addr}"))
+                .args((self.binary == ServerBinary::Single).then_some("--otlpGRPCListenAddr=127.0.0.1:0"));
+        }
         command
             .env_clear()
             .envs(std::env::vars_os().filter(|(name, _)| !name.to_string_lossy().to_uppercase().starts_with("VT_")))
             .envs(self.env.iter().cloned())
-            .arg(format!("--httpListenAddr={addr}"))
-            .args((self.binary == ServerBinary::Single).then_some("--otlpGRPCListenAddr=127.0.0.1:0"))
             .args(
                 self.binary
                     .has_storage()
@@ -412,7 +423,10 @@ impl Server {
         }
         let log = self.log();
         let addr = |listener| log.lines().find_map(|line| parse_listen_addr(line, listener));
-        let http = addr("http").unwrap_or_else(|| panic!("the server did not log its listen address:\n{log}"));
+        let mut http = addr("http").unwrap_or_else(|| panic!("the server did not log its listen address:\n{log}"));
+        if http.ip().is_unspecified() {
+            http.set_ip([127, 0, 0, 1].into());
+        }
         self.client = Client::new(http, self.options.ca_pem.as_deref());
         self.grpc = addr("otlp-grpc");
     }

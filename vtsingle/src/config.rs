@@ -5,6 +5,7 @@ use common_base::config::{ListenAddr, ShortHelp};
 use common_base::memory::MemoryConfig;
 use common_base::telemetry::LoggerConfig;
 use common_base::tls::OtlpGrpcTlsConfig;
+use common_server::access::QueryTokenConfig;
 use common_server::http::{ConnectionAgeConfig, HttpConfig, ListenAddrList};
 use common_server::tenancy::TenantConfig;
 use vtinsert::{InsertConfig, MaskConfig, OtherProtocolsConfig};
@@ -21,13 +22,19 @@ use vtstorage_engine::store::StorageConfig;
 pub struct SingleConfig {
     /// Address of the HTTP server that receives spans and serves queries. With only a port, as in :10428, the server
     /// listens on all interfaces
-    #[arg(long = "httpListenAddr", default_value = ":10428", value_name = "ADDR")]
+    #[arg(
+        long = "httpListenAddr",
+        default_value = "127.0.0.1:10428",
+        default_value_if("listen_on_all_interfaces", "true", ":10428"),
+        value_name = "ADDR"
+    )]
     pub http_listen_addr: ListenAddr,
     /// Addresses for OTLP, separated by commas. Each serves gRPC and HTTP. With :4317,:4318, SDKs on this host need no
     /// endpoint setting. An empty value disables them
     #[arg(
         long = "otlpGRPCListenAddr",
-        default_value = ":4317",
+        default_value = "127.0.0.1:4317",
+        default_value_if("listen_on_all_interfaces", "true", ":4317"),
         value_name = "ADDR",
         help_heading = "Insert"
     )]
@@ -45,6 +52,8 @@ pub struct SingleConfig {
     pub otlp_grpc_tls: OtlpGrpcTlsConfig,
     #[command(flatten)]
     pub http: HttpConfig,
+    #[command(flatten)]
+    pub query_token: QueryTokenConfig,
     #[command(flatten)]
     pub connection_age: ConnectionAgeConfig,
     #[command(flatten)]
@@ -88,7 +97,7 @@ const SHORT_HELP: ShortHelp = ShortHelp {
         ("bucket.url", "Object storage for older spans"),
         ("backup.url", "Location of backups"),
         ("notifier.url", "Alertmanager that receives anomalies"),
-        ("auth.config", "Users and permissions; open without it"),
+        ("auth.config", "Users and permissions"),
         ("memory.allowedBytes", "Memory budget; 0: automatic"),
         ("config", "TOML file whose keys are flag names"),
     ],
@@ -106,12 +115,41 @@ pub fn command() -> Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common_base::config::build_command;
+    use common_base::config::{LoadOutcome, build_command, load};
 
     #[test]
     fn short_help_is_valid() {
         let problems = SHORT_HELP.problems(&build_command::<SingleConfig>(command()));
         assert!(problems.is_empty(), "{problems:#?}");
+    }
+
+    #[test]
+    fn only_default_addresses_are_widened() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "listenOnAllInterfaces = false").unwrap();
+        let config_flag = format!("--config={}", file.path().display());
+        let loopback = ["127.0.0.1:10428", "127.0.0.1:4317"];
+        let all = [":10428", ":4317"];
+        for (is_packaged, flag, expected) in [
+            (false, "--retentionPeriod=1d", loopback),
+            (false, "--listenOnAllInterfaces", all),
+            (false, "--httpListenAddr=:1", [":1", "127.0.0.1:4317"]),
+            (true, "--retentionPeriod=1d", all),
+            (true, "--httpListenAddr=127.0.0.1:1", ["127.0.0.1:1", ":4317"]),
+            (true, "--envflag.enable=false", all),
+            (true, "--envflag.prefix=VM_", all),
+            (true, "--listenOnAllInterfaces=false", loopback),
+            (true, config_flag.as_str(), loopback),
+        ] {
+            let variable = is_packaged.then(|| ("VT_listenOnAllInterfaces".into(), "true".into()));
+            let loaded = load::<SingleConfig>(command(), ["vtsingle".into(), flag.into()], variable);
+            let LoadOutcome::Run(config, flags) = loaded.unwrap() else {
+                panic!("no help was requested");
+            };
+            assert_eq!(config.http_listen_addr.to_string(), expected[0], "{flag}");
+            assert_eq!(config.otlp_grpc_listen_addr, expected[1].parse().unwrap(), "{flag}");
+            assert_eq!(flags.get("httpListenAddr").unwrap().value, expected[0], "{flag}");
+        }
     }
 
     #[test]

@@ -14,7 +14,7 @@ use common_base::memory::ProcessRole;
 use common_base::telemetry::MetricsRegistry;
 use common_base::tls::ServerTls;
 use common_model::ids::TenantId;
-use common_server::access::{AdminRequestGuard, ClusterSecrets, RoutePermissions};
+use common_server::access::{AdminRequestGuard, ClusterSecrets, DefaultQueryToken, RoutePermissions};
 use common_server::http::{ServerLifecycle, ServerPhase, bind};
 use common_server::process::{ServerProcess, SetupError, WorkerThreads};
 use common_server::tenancy::TenantLimiter;
@@ -100,6 +100,10 @@ async fn run(
         let admin_guard = AdminRequestGuard::start(path, optional, ClusterSecrets::default());
         frontend.service.set_admin_guard(admin_guard.map_err(SetupError::Io)?);
     }
+    let query_listeners = [&config.http_listen_addr, &config.select.jaeger_listen_addr];
+    frontend
+        .service
+        .protect_queries(&config.query_token, &query_listeners, DefaultQueryToken::Stored)?;
     let addr = frontend.http.as_ref().and_then(|listener| listener.local_addr().ok());
     let metadata = LocalMetadataStore::new(engine.clone());
     frontend

@@ -19,6 +19,7 @@ pub mod blocking_client;
 pub mod forward_proxy;
 pub mod http;
 pub mod node_latency;
+mod original_uri;
 pub mod process;
 pub mod reverse_proxy;
 pub mod rpc;

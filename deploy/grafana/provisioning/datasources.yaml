@@ -1,4 +1,5 @@
 # Grafana reads this from /etc/grafana/provisioning/datasources. The host names are those of deploy/compose. `$$` is an escaped `$`.
+# /etc/vt/query/token holds the query token, or the token of a user.
 apiVersion: 1
 datasources:
   - name: Traces
@@ -6,7 +7,9 @@ datasources:
     type: jaeger
     access: proxy
     url: http://vtselect:10471/select/jaeger
+    secureJsonData: {httpHeaderValue1: 'Bearer $__file{/etc/vt/query/token}'}
     jsonData:
+      httpHeaderName1: Authorization
       nodeGraph: {enabled: true}
       # Links from a span to its service's metrics, and to the rules of deploy/vmalert.
       tracesToMetrics:
@@ -33,7 +36,9 @@ datasources:
     type: tempo
     access: proxy
     url: http://vtselect:10471/select/tempo
+    secureJsonData: {httpHeaderValue1: 'Bearer $__file{/etc/vt/query/token}'}
     jsonData:
+      httpHeaderName1: Authorization
       nodeGraph: {enabled: true}
       serviceMap: {datasourceUid: spans}
       # Streams results while a search is running.
@@ -62,7 +67,9 @@ datasources:
     type: prometheus
     access: proxy
     url: http://vtselect:10471/select/prometheus
+    secureJsonData: {httpHeaderValue1: 'Bearer $__file{/etc/vt/query/token}'}
     jsonData:
+      httpHeaderName1: Authorization
       httpMethod: POST
       # The minimum step. It makes steps and $__rate_interval whole minutes, which are the cheapest for vt.
       timeInterval: 1m

@@ -35,7 +35,7 @@ serviceAccount:
 
 rbac:
   # -- Create a Role that lets storage pods read only their own StatefulSet and namespace, so that surplus pods drain themselves, even after
-  # `kubectl scale`. With `helm template` and Argo CD, also create a Role for the Job that generates the cluster secret
+  # `kubectl scale`. With `helm template` and Argo CD, also create Roles for the Jobs that generate the cluster secret and the query token
   create: true
 
 # -- Number of replicas of each span. With 2, queries stay complete and nothing is lost while one storage node is down
@@ -72,8 +72,13 @@ tls:
 
 auth:
   # -- Secret with the users file `auth.toml` (docs/security/users-rbac.md). Its `open` list must contain `health`, and `metrics` if Prometheus has no
-  # credentials. Default: anyone can write and read spans, and admin requests need the admin token
+  # credentials. Default: anyone can send spans, queries need the query token, and admin requests need the admin token
   secretName: ""
+  # -- Secret with the key `token`: the query token, of at least 16 characters. If empty, Helm generates `<fullname>-query` and keeps it. With
+  # `helm template` and Argo CD, a Job does that
+  queryTokenSecretName: ""
+  # -- Without users, serve queries without the query token. Every pod that can reach the service can then read all spans
+  anonymousQueries: false
   # -- Secret with the key `token`: the token of a user with the `admin` permission, which `vtctl` uses in storage pods and Jobs. Required with
   # `secretName`, `users` or `providers`
   operatorSecretName: ""

@@ -35,8 +35,13 @@ tls:
 
 auth:
   # -- Secret with the users file `auth.toml` (docs/security/users-rbac.md). Its `open` list must contain `health`, and `metrics` if Prometheus has no
-  # credentials. Default: anyone can write and read spans, and admin requests need the admin token
+  # credentials. Default: anyone can send spans, queries need the query token, and admin requests need the admin token
   secretName: ""
+  # -- Secret with the key `token`: the query token, of at least 16 characters. If empty, Helm generates `<fullname>-query` and keeps it. With
+  # `helm template` and Argo CD, a Job does that
+  queryTokenSecretName: ""
+  # -- Without users, serve queries without the query token. Every pod that can reach the service can then read all spans
+  anonymousQueries: false
   # -- Secret with the key `token`: the token of a user with the `admin` permission, which `vtctl` uses in the pod and for scheduled
   # backups. Without users, only scheduled backups use it, and it is a copy of the admin token (docs/operate/kubernetes.md#back-up)
   operatorSecretName: ""

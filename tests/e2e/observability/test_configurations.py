@@ -80,6 +80,26 @@ def test_referenced_hosts_are_services():
     assert hosts and hosts <= set(services), hosts - set(services)
 
 
+def test_all_readers_get_the_generated_query_token():
+    services = compose()["services"]
+    token = "/etc/vt/query/token"
+    assert token in services["secrets"]["command"][-1]
+    assert f"--auth.queryTokenFile={token}" in services["vtselect"]["command"]
+    assert f"-datasource.bearerTokenFile={token}" in services["vmalert"]["command"]
+    assert services["grafana"]["environment"] == {"GF_SECURITY_ADMIN_PASSWORD__FILE": token}
+    for name in ("vtselect", "vmalert", "grafana"):
+        assert "query-token:/etc/vt/query:ro" in services[name]["volumes"], name
+    for source in read("grafana", "provisioning", "datasources.yaml")["datasources"]:
+        if "vtselect" in source["url"]:
+            assert source["jsonData"]["httpHeaderName1"] == "Authorization"
+            assert source["secureJsonData"] == {"httpHeaderValue1": f"Bearer $__file{{{token}}}"}
+
+
+def test_the_image_and_the_units_listen_on_all_interfaces():
+    for path in [DEPLOY / "docker" / "Dockerfile", *(DEPLOY / "systemd").glob("*.service")]:
+        assert re.search(r"(?m)^(ENV |Environment=)VT_listenOnAllInterfaces=true$", path.read_text()), path
+
+
 def test_data_sources_refer_to_each_other():
     sources = read("grafana", "provisioning", "datasources.yaml")["datasources"]
     # Logs are stored elsewhere; the file explains how to add their data source.

@@ -50,13 +50,14 @@ def test_export(shell, sample_server):
 @runs("query/grafana.md")
 def test_grafana(shell, sample_server):
     shell.connect(sample_server)
+    shell.environment["TOKEN"] = "ignored on loopback"
     assert shell.run("curl http") == "echo\n"
     for source in yaml.safe_load(shell.localize(shell.page.example("yaml", "datasources")))["datasources"]:
         path = {"tempo": "/api/search/tags", "prometheus": "/api/v1/labels", "jaeger": "/api/services"}[source["type"]]
         sample_server.http.get(source["url"] + path).raise_for_status()
     shell.run("openssl rand")
     shell.start("--auth.config=auth.toml")
-    assert shell.run("Bearer $TOKEN") == "echo\n"
+    assert shell.run("AccountID: 1") == "echo\n"
 
 
 @runs("query/llm-observability.md")

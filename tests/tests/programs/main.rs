@@ -11,6 +11,7 @@ mod bad_connections;
 mod bad_input;
 mod bad_spans;
 mod client_defaults;
+mod closed_by_default;
 mod cluster_tls;
 mod cross_origin;
 mod ended_access;

@@ -137,7 +137,7 @@ fn help_and_version_are_printed() {
     for part in [
         "--httpListenAddr",
         "VT_httpListenAddr",
-        "[default: :10428]",
+        "[default: 127.0.0.1:10428]",
         "--storageDataPath",
         "--search.maxTraces",
     ] {

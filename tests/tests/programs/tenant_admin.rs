@@ -132,7 +132,7 @@ fn a_storage_node_limits_tenant_admins_too() {
         replication_factor: 1,
         ..ClusterLayout::default()
     };
-    let mut cluster = layout.start();
+    let mut cluster = layout.with_secret(dir.path()).start();
     let node = &mut cluster.storage[0];
     node.stop();
     node.start_again_with_flag(users_flag(&dir));

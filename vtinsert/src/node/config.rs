@@ -19,7 +19,12 @@ use common_server::tenancy::TenantConfig;
 pub struct InsertNodeConfig {
     /// Address of the server that receives spans over HTTP and gRPC. With only a port, as in :10481, the server listens
     /// on all interfaces
-    #[arg(long = "httpListenAddr", default_value = ":10481", value_name = "ADDR")]
+    #[arg(
+        long = "httpListenAddr",
+        default_value = "127.0.0.1:10481",
+        default_value_if("listen_on_all_interfaces", "true", ":10481"),
+        value_name = "ADDR"
+    )]
     pub http_listen_addr: ListenAddr,
     /// Additional addresses for OTLP, separated by commas, such as :4317,:4318. Each serves gRPC and HTTP. Default: none
     #[arg(
@@ -72,11 +77,14 @@ const SHORT_HELP: ShortHelp = ShortHelp {
         ("otlpGRPCListenAddr", "More OTLP ports, such as :4317,:4318"),
         ("mask.config", "Rules that mask sensitive values"),
         ("cluster.secretFile", "Secret that all nodes share"),
-        ("auth.config", "Users and permissions; open without it"),
+        ("auth.config", "Users; without it, anyone can send"),
         ("memory.allowedBytes", "Memory budget; 0: automatic"),
         ("config", "TOML file whose keys are flag names"),
     ],
-    example: &["--storageNode=s1:10491,s2:10491,s3:10491"],
+    example: &[
+        "--storageNode=s1:10491,s2:10491,s3:10491",
+        "--listenOnAllInterfaces --cluster.secretFile=secret",
+    ],
 };
 
 /// Returns the clap command with the binary's name, version, description and short help, but no flags.

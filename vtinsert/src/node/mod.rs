@@ -20,7 +20,7 @@ use common_model::time::UnixNanos;
 use common_model::today::CurrentTimeBounds;
 use common_server::access::RoutePermissions;
 use common_server::http::bind;
-use common_server::process::{FrontendNode, SetupError, WorkerThreads};
+use common_server::process::{FrontendNode, SetupError, WorkerThreads, check_reachable};
 use common_server::tenancy::TenantLimiter;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -52,11 +52,19 @@ async fn run(
     config.insert.apply_memory_budget(budget, &mut flags);
     config.insert.apply_explicit_flags(&flags);
     config.replication.memory_budget = budget;
+    check_reachable(&flags, || config.storage_nodes.storage_node.clone())?;
     let masker = config.mask.load_masker()?;
     let http = bind(&config.http_listen_addr).await?;
     let grpc = config.otlp_grpc_listen_addr.bind().await?;
     let grpc_tls = config.otlp_grpc_tls.server(&config.http.tls)?;
-    let mut node = FrontendNode::start(Some(config.storage_nodes), &config.secret, &config.http, flags, metrics)?;
+    let mut node = FrontendNode::start(
+        Some(config.storage_nodes),
+        &config.secret,
+        &config.http_listen_addr,
+        &config.http,
+        flags,
+        metrics,
+    )?;
     node.service.change_limits(|limits| {
         config.insert.raise_connection_limits(limits);
         config.connection_age.apply(limits);

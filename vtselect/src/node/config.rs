@@ -7,6 +7,7 @@ use common_base::config::{ListenAddr, Period, ShortHelp};
 use common_base::memory::MemoryConfig;
 use common_base::telemetry::LoggerConfig;
 use common_cluster::DEFAULT_SLOW_NODE_THRESHOLD_MILLIS;
+use common_server::access::QueryTokenConfig;
 use common_server::http::{ConnectionAgeConfig, HttpConfig, OriginPattern};
 use common_server::rpc::{SecretConfig, StorageNodesConfig};
 use common_server::tenancy::TenantConfig;
@@ -16,7 +17,12 @@ use common_server::tenancy::TenantConfig;
 #[command(next_help_heading = "HTTP")]
 pub struct SelectNodeConfig {
     /// Address of the HTTP server for queries. With only a port, as in :10471, the server listens on all interfaces
-    #[arg(long = "httpListenAddr", default_value = ":10471", value_name = "ADDR")]
+    #[arg(
+        long = "httpListenAddr",
+        default_value = "127.0.0.1:10471",
+        default_value_if("listen_on_all_interfaces", "true", ":10471"),
+        value_name = "ADDR"
+    )]
     pub http_listen_addr: ListenAddr,
     /// Origins that may call the query APIs from a browser (CORS) when there is no --auth.config, such as https://portal.example. *
     /// matches any part of a name; * alone allows all origins. Default: none
@@ -24,6 +30,8 @@ pub struct SelectNodeConfig {
     pub http_cors_origins: Vec<OriginPattern>,
     #[command(flatten)]
     pub http: HttpConfig,
+    #[command(flatten)]
+    pub query_token: QueryTokenConfig,
     #[command(flatten)]
     pub connection_age: ConnectionAgeConfig,
     #[command(flatten, next_help_heading = "Cluster")]
@@ -77,11 +85,14 @@ const SHORT_HELP: ShortHelp = ShortHelp {
         ("search.maxQueryDuration", "Time limit of a query"),
         ("notifier.url", "Alertmanager that receives anomalies"),
         ("cluster.secretFile", "Secret that all nodes share"),
-        ("auth.config", "Users and permissions; open without it"),
+        ("auth.config", "Users and permissions"),
         ("memory.allowedBytes", "Memory budget; 0: automatic"),
         ("config", "TOML file whose keys are flag names"),
     ],
-    example: &["--storageNode=s1:10491,s2:10491,s3:10491"],
+    example: &[
+        "--storageNode=s1:10491,s2:10491,s3:10491",
+        "--listenOnAllInterfaces --cluster.secretFile=secret",
+    ],
 };
 
 /// Returns the clap command with the binary's name, version, description and short help, but no flags.

@@ -14,7 +14,7 @@ use common_base::config::EffectiveFlags;
 use common_base::memory::ProcessRole;
 use common_base::telemetry::MetricsRegistry;
 use common_plan::schedule::QueryThreadPool;
-use common_server::access::RoutePermissions;
+use common_server::access::{DefaultQueryToken, RoutePermissions};
 use common_server::http::bind;
 use common_server::process::{FrontendNode, SetupError, WorkerThreads};
 use common_server::running_queries::queries_openapi;
@@ -48,7 +48,17 @@ async fn run(mut config: SelectNodeConfig, flags: EffectiveFlags, metrics: Metri
     let http = bind(&config.http_listen_addr).await?;
     let storage_nodes = storage::storage_nodes(&config)?;
     let may_list_members = storage_nodes.is_some() && config.select.federation_config.is_none();
-    let mut node = FrontendNode::start(storage_nodes, &config.secret, &config.http, flags, metrics)?;
+    let mut node = FrontendNode::start(
+        storage_nodes,
+        &config.secret,
+        &config.http_listen_addr,
+        &config.http,
+        flags,
+        metrics,
+    )?;
+    let query_listeners = [&config.http_listen_addr, &config.select.jaeger_listen_addr];
+    node.service
+        .protect_queries(&config.query_token, &query_listeners, DefaultQueryToken::Derived)?;
     node.service.change_limits(|limits| config.connection_age.apply(limits));
     let pool = match config.search_query_threads {
         0 => QueryThreadPool::on_all_cpus("vt-query")?,

@@ -14,7 +14,7 @@ use axum::Extension;
 use axum::extract::State;
 use axum::response::Response;
 use common_model::ids::TenantId;
-use common_server::access::{Permission, Principal};
+use common_server::access::{Permission, Principal, UserName};
 use common_server::tenancy::TenantPattern;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -79,6 +79,7 @@ struct UiQueryLimits {
 /// `GET /select/ui/about`.
 pub(super) async fn about(
     State(api): State<Arc<UiApi>>,
+    user: Option<Extension<UserName>>,
     principal: Option<Extension<Principal>>,
     request: UiRequest,
 ) -> Result<Response, UiApiError> {
@@ -105,7 +106,7 @@ pub(super) async fn about(
     let federation = api.federation.as_deref();
     let about = UiAboutResponse {
         version: env!("CARGO_PKG_VERSION"),
-        user: principal.as_ref().map(Principal::name),
+        user: user.as_ref().map(|Extension(UserName(name))| &**name),
         groups_are_cut: principal.as_ref().is_some_and(Principal::groups_truncated),
         rights: PERMISSION_NAMES
             .into_iter()

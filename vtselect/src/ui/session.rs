@@ -61,7 +61,9 @@ pub(super) async fn login(
     let cookie = session.map_err(|error| {
         audit.record_login_failure(&error.to_string());
         match error {
-            LoginError::InvalidCredentials => UiApiError::new(StatusCode::FORBIDDEN, error.to_string()),
+            LoginError::InvalidCredentials | LoginError::InvalidQueryToken => {
+                UiApiError::new(StatusCode::FORBIDDEN, error.to_string())
+            }
             LoginError::TooManyChecks => UiApiError::new(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
             LoginError::NoUsers => UiApiError::bad_request(error.to_string()),
         }

@@ -6,7 +6,7 @@ import { make, setChildren } from '../shared/dom.js';
 import { button, notice, toSentence } from '../shared/notice.js';
 import { checkUser, forgetUser, replacePage } from './user.js';
 
-/** @typedef {{ passwords: boolean, providers: { label: string, url: string }[] }} SignInMethods The available sign-in methods */
+/** @typedef {{ passwords: boolean, query_token?: boolean, providers: { label: string, url: string }[] }} SignInMethods The available sign-in methods */
 
 /** Maximum length of the return URL that the server accepts. */
 const MAX_RETURN_URL_LENGTH = 2000;
@@ -33,7 +33,7 @@ async function fetchMethods() {
 }
 
 /** @param {SignInMethods} ways @param {() => void} done */
-function show({ passwords, providers }, done) {
+function show({ passwords, query_token: usesToken = false, providers }, done) {
   const dialog = make(
     'dialog',
     {
@@ -49,7 +49,7 @@ function show({ passwords, providers }, done) {
       make('a', { class: 'button', href: `${url}?${new URLSearchParams({ to: returnUrl() })}` }, `Sign in with ${label}`),
     ),
     passwords &&
-      passwordForm(() => {
+      passwordForm(usesToken, () => {
         dialog.remove();
         done();
       }),
@@ -66,8 +66,8 @@ function returnUrl() {
   return fullUrl.length <= MAX_RETURN_URL_LENGTH ? fullUrl : path.slice(0, MAX_RETURN_URL_LENGTH);
 }
 
-/** @param {() => void} done */
-function passwordForm(done) {
+/** @param {boolean} usesToken True if the server has no users, and the password is its query token @param {() => void} done */
+function passwordForm(usesToken, done) {
   const name = make('input', { autocomplete: 'username', required: true, name: 'name' });
   const password = make('input', { type: 'password', autocomplete: 'current-password', required: true, name: 'password' });
   const error = make('p', { class: 'failed', role: 'alert' });
@@ -87,8 +87,10 @@ function passwordForm(done) {
   return make(
     'form',
     { onsubmit: send },
-    make('label', {}, 'Username', make('span', { class: 'field' }, name)),
-    make('label', {}, 'Password', make('span', { class: 'field' }, password)),
+    usesToken
+      ? make('p', {}, "The server's log names the file with the query token. With Helm, the release notes show how to get it.")
+      : make('label', {}, 'Username', make('span', { class: 'field' }, name)),
+    make('label', {}, usesToken ? 'Query token' : 'Password', make('span', { class: 'field' }, password)),
     error,
     make('button', { class: 'button' }, 'Sign in'),
   );

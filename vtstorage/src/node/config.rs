@@ -24,7 +24,12 @@ use vtstorage_raft::ClusterConfig;
 pub struct StorageNodeConfig {
     /// Address to listen on for HTTP and for gRPC requests from other nodes. With only a port, as in :10491, the server
     /// listens on all interfaces
-    #[arg(long = "httpListenAddr", default_value = ":10491", value_name = "ADDR")]
+    #[arg(
+        long = "httpListenAddr",
+        default_value = "127.0.0.1:10491",
+        default_value_if("listen_on_all_interfaces", "true", ":10491"),
+        value_name = "ADDR"
+    )]
     pub http_listen_addr: ListenAddr,
     #[command(flatten)]
     pub http: HttpConfig,
@@ -97,6 +102,7 @@ const SHORT_HELP: ShortHelp = ShortHelp {
     example: &[
         "--storageDataPath=vt-data --cluster.advertiseAddr=s1:10491",
         "--cluster.peers=s1:10491,s2:10491,s3:10491",
+        "--listenOnAllInterfaces --cluster.secretFile=secret",
     ],
 };
 

@@ -24,7 +24,7 @@ use common_base::tls::ServerTls;
 use common_cluster::{ClusterSettings, ExplicitFlags, PeerNode};
 use common_server::access::{AccessRequirement, AdminRequestGuard, RoutePermissions};
 use common_server::http::{ServerLifecycle, bind};
-use common_server::process::{ServerProcess, SetupError, ShutdownSignals, WorkerThreads};
+use common_server::process::{ServerProcess, SetupError, ShutdownSignals, WorkerThreads, check_reachable};
 use common_server::rpc::{IdleKeepalive, NodeClientPool, NodeCredentials, write_frames};
 use common_server::running_queries::queries_router;
 use std::net::SocketAddr;
@@ -103,10 +103,12 @@ async fn run(
     config.server.apply_memory_budget(budget, &mut flags);
     config.storage.apply_memory_budget(budget, &mut flags);
     config.tiering.bucket.apply_memory_budget(budget, &mut flags);
+    // These checks precede all writes to the data directory, so that the previous release can still be started on it.
+    check_reachable(&flags, || known_nodes(&config))?;
+    let (tls, credentials) = load_security_config(&config)?;
     let mut termination = ShutdownSignals::listen()?;
     let bucket = ConfiguredBucket::open(&config.tiering, &config.storage.storage_data_path)?;
     let backups = ConfiguredBackups::open(&config.backups, &config.snapshots, &config.tiering)?;
-    let (tls, credentials) = load_security_config(&config)?;
     let secrets = credentials.cluster_secrets();
     let mut server = ServerProcess::new(
         &config.http,
@@ -173,7 +175,11 @@ async fn run(
         lifecycle.clone(),
         &config.server,
     );
-    let queries = queries_router(service.running_queries().clone());
+    let mut queries = queries_router(service.running_queries().clone());
+    if config.http_listen_addr.is_exposed() {
+        // Plans contain trace ids and attribute values. No other HTTP route of a storage node shows any.
+        queries = server.require_admin_token(queries);
+    }
     let grpc = routes(service, grpc::routes(node.cluster.peer()), credentials).await;
     let routes = internal_router(engine.clone(), Some(node.transfers.unrepairable()))
         .merge(in_sync_router(node.cluster.clone()))
@@ -209,25 +215,34 @@ async fn run(
     Ok(())
 }
 
+/// Returns the addresses of the storage nodes in the flags and in the stored cluster state. Blocks briefly.
+fn known_nodes(config: &StorageNodeConfig) -> Vec<String> {
+    let mut nodes = config.cluster.cluster_peers.clone();
+    nodes.extend(config.cluster.cluster_advertise_addr.clone());
+    let path = config.storage.storage_data_path.join("meta");
+    // Unreadable metadata is reported when the node opens it.
+    if path.exists()
+        && let Ok(Some(state)) = metadata::read_state(&path)
+    {
+        nodes.extend(state.members.values().map(|member| member.addr.clone()));
+    }
+    nodes
+}
+
 /// Builds the TLS configuration of this node's listener, and the credentials that it presents to other nodes.
 fn load_security_config(config: &StorageNodeConfig) -> Result<(Option<ServerTls>, NodeCredentials), SetupError> {
     let listener = &config.http.tls;
     let internal = &config.internal_tls;
     let authorities = internal.client_ca_file(listener)?;
-    let users = &config.http.access.auth_config;
-    let has_secret = config.secret.cluster_secret_file.is_some();
-    if users.is_some() && authorities.is_none() && !has_secret {
-        tracing::warn!(
-            "user authentication does not apply between nodes: without --cluster.secretFile, any client can connect as a node"
-        );
-    }
-    if has_secret && config.cluster.cluster_secret_optional {
+    let secret = &config.secret;
+    secret.check_required(&config.http_listen_addr, &config.http.access, authorities.is_some())?;
+    if secret.cluster_secret_file.is_some() && config.cluster.cluster_secret_optional {
         tracing::warn!(
             "--cluster.secretOptional: nodes without the cluster secret are accepted until this node is restarted \
              without the flag"
         );
     }
-    let credentials = config.secret.credentials()?;
+    let credentials = secret.credentials()?;
     let credentials = credentials
         .with_optional_secret(config.cluster.cluster_secret_optional)
         .with_tls(internal.client(listener)?)

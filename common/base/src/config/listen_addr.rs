@@ -37,6 +37,15 @@ impl ListenAddr {
         io::Error::new(error.kind(), format!("{BIND_ERROR_PREFIX}{self}: {error}"))
     }
 
+    /// True if other hosts may be able to connect.
+    pub fn is_exposed(&self) -> bool {
+        match self {
+            Self::Off => false,
+            Self::AllInterfaces { .. } => true,
+            Self::Host { host, .. } => !crate::dns::is_loopback(host),
+        }
+    }
+
     /// Returns the hosts and ports to try in order until one can be bound. Empty if the listener is disabled.
     pub fn candidates(&self) -> Vec<(String, u16)> {
         match self {
@@ -125,6 +134,32 @@ mod tests {
             [("::".to_owned(), 4317), ("0.0.0.0".to_owned(), 4317)]
         );
         assert!(ListenAddr::Off.candidates().is_empty());
+    }
+
+    #[test]
+    fn only_loopback_is_not_exposed() {
+        let is_exposed = |text: &str| text.parse::<ListenAddr>().unwrap().is_exposed();
+        for text in [
+            "",
+            "127.0.0.1:1",
+            "127.8.0.2:1",
+            "[::1]:1",
+            "[::ffff:127.0.0.1]:1",
+            "localhost:1",
+        ] {
+            assert!(!is_exposed(text), "{text}");
+        }
+        for text in [
+            ":1",
+            "0.0.0.0:1",
+            "[::]:1",
+            "10.0.0.1:1",
+            "s1:1",
+            "localhost.example:1",
+            "0:1",
+        ] {
+            assert!(is_exposed(text), "{text}");
+        }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use super::command_line::{self, CliAction};
 use super::definitions::{FlagArity, FlagDefinition, FlagDefinitions, normalize};
 use super::effective::is_secret;
-use super::environment::{self, DEFAULT_PREFIX, EnvFlags};
+use super::environment::{self, DEFAULT_PREFIX, EnvFlags, EnvSetting};
 use super::mistakes::{check_value, respell_number};
 use super::redact::{REDACTED, redact_secrets};
 use super::{ConfigError, EffectiveFlag, EffectiveFlags, FlagSource, PeriodError, file};
@@ -13,6 +13,10 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
+
+/// The flag that the image and the systemd units set through its variable. There, the variable stands for a default: the
+/// file overrides it, and `--envflag.*` do not hide it, which would cut off all senders.
+const PACKAGED_FLAG: &str = "listenOnAllInterfaces";
 
 /// The result of loading the configuration.
 #[derive(Debug)]
@@ -44,6 +48,15 @@ struct RawFlagValue {
     source: FlagSource,
 }
 
+impl From<EnvSetting> for RawFlagValue {
+    fn from(setting: EnvSetting) -> Self {
+        Self {
+            values: vec![setting.value],
+            source: FlagSource::Environment(setting.variable),
+        }
+    }
+}
+
 type RawFlagValues = BTreeMap<String, RawFlagValue>;
 
 /// Loads the flags that `C` declares from, in increasing precedence, the defaults, the TOML file named by `--config`,
@@ -65,16 +78,11 @@ pub fn load<C: Args>(
         CliAction::Run(cli_flags) => cli_flags,
     };
     let mut settings = RawFlagValues::new();
+    let packaged_variable = environment::variable_name(DEFAULT_PREFIX, PACKAGED_FLAG);
+    let (packaged, env): (Vec<_>, Vec<_>) = env.into_iter().partition(|(name, _)| *name == *packaged_variable);
     let environment = read_environment(&definitions, &cli_flags, env)?;
     for (name, env_setting) in environment.flags {
-        let source = FlagSource::Environment(env_setting.variable);
-        settings.insert(
-            name,
-            RawFlagValue {
-                values: vec![env_setting.value],
-                source,
-            },
-        );
+        settings.insert(name, env_setting.into());
     }
     add_command_line(&mut settings, &definitions, cli_flags);
     // This comes before the file is read, because the mistake may be in its path.
@@ -84,6 +92,9 @@ pub fn load<C: Args>(
         from_file.retain(|name, _| !settings.contains_key(name));
         check_values(&command, &from_file)?;
         settings.extend(from_file);
+    }
+    for (name, env_setting) in environment::read(&definitions, DEFAULT_PREFIX, &packaged)?.flags {
+        settings.entry(name).or_insert(env_setting.into());
     }
     let matches = parse_values(command, &settings)?;
     let config = C::from_arg_matches(&matches).map_err(|error| ConfigError::Rejected(first_line(&error)))?;

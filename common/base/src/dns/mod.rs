@@ -128,6 +128,13 @@ pub fn is_name(host: &str) -> bool {
     parse_ip(host).is_none()
 }
 
+/// True if `host` is `localhost` or a loopback address. No name is resolved, so the result never depends on a name server.
+pub fn is_loopback(host: &str) -> bool {
+    parse_ip(host).map_or(host.eq_ignore_ascii_case("localhost"), |ip| {
+        ip.to_canonical().is_loopback()
+    })
+}
+
 /// In URLs and `host:port` addresses, an IPv6 address has brackets.
 fn without_brackets(host: &str) -> &str {
     host.trim_matches(['[', ']'])

@@ -10,6 +10,7 @@ use super::cluster_secrets::ClusterSecrets;
 use super::permissions::AccessRequirement;
 use super::rejection::AuthRejection;
 use crate::audit::AuditContext;
+use crate::original_uri::original_uri;
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
 use axum::http::StatusCode;
@@ -32,7 +33,7 @@ const CHALLENGE_TTL_SECS: u64 = 300;
 /// The username that the audit log records for holders of the token.
 const ADMIN_AUDIT_USER: &str = "operator";
 /// Interval between checks of the token file.
-const TOKEN_FILE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+pub(super) const TOKEN_FILE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A request extension: no users are configured, and the client could also send admin requests.
 #[derive(Clone, Copy, Debug)]
@@ -106,7 +107,7 @@ impl AdminRequestGuard {
         let written = if is_up_to_date {
             Ok(())
         } else {
-            write_token_file(&self.file, &token)
+            write_token_file(&self.file, token.as_str())
         };
         if let Err(error) = &written
             && !*write_failed
@@ -116,6 +117,14 @@ impl AdminRequestGuard {
         *write_failed = written.is_err();
     }
 
+    pub(super) fn token_file(&self) -> &Path {
+        &self.file
+    }
+
+    pub(super) fn secrets(&self) -> &ClusterSecrets {
+        &self.secrets
+    }
+
     /// Returns the accepted tokens, always at least one. The first is the one stored in the file.
     fn tokens(&self) -> Vec<AdminToken> {
         let mut tokens = AdminToken::from_cluster_secrets(&self.secrets);
@@ -123,24 +132,16 @@ impl AdminRequestGuard {
         tokens
     }
 
-    /// Admits or rejects an admin request. `path` is the path that the client requested, including the query string.
+    /// Admits or rejects an admin request.
     ///
     /// # Errors
     /// Returns the response for a rejected request.
     pub async fn admit(
         self: &Arc<Self>,
         requirement: AccessRequirement,
-        path: &str,
-        request: Request,
+        mut request: Request,
     ) -> Result<Request, Box<Response>> {
-        let audit = AuditContext::from_extensions(request.extensions());
-        if self.has_bearer_token(request.headers()) {
-            audit.set_user(ADMIN_AUDIT_USER);
-            return Ok(request);
-        }
-        let (request, is_signed) = self.verify_signature(path, request).await?;
-        if is_signed {
-            audit.set_user(ADMIN_AUDIT_USER);
+        if self.authenticate(&mut request).await? {
             return Ok(request);
         }
         // In a cluster without a configured secret, the members get a shared token only once none of them runs
@@ -149,6 +150,7 @@ impl AdminRequestGuard {
             metrics::counter!("vt_orders_without_token_total").increment(1);
             return Ok(request);
         }
+        let audit = AuditContext::from_extensions(request.extensions());
         if is_handshake(request.headers()) {
             audit.record_challenge();
         } else {
@@ -164,6 +166,15 @@ impl AdminRequestGuard {
         Err(Box::new(self.rejection(request.headers())))
     }
 
+    /// True if the request has the admin token, or is signed with it.
+    pub(super) async fn authenticate(&self, request: &mut Request) -> Result<bool, Box<Response>> {
+        let is_valid = self.has_bearer_token(request.headers()) || self.verify_signature(request).await?;
+        if is_valid {
+            AuditContext::from_extensions(request.extensions()).set_user(ADMIN_AUDIT_USER);
+        }
+        Ok(is_valid)
+    }
+
     /// Adds [`AdminAccess`] if it applies. For public routes on which only the body shows whether the token is needed.
     pub(crate) fn mark_admin_access(&self, request: &mut Request) {
         if self.is_optional || self.has_bearer_token(request.headers()) {
@@ -176,28 +187,33 @@ impl AdminRequestGuard {
         presented.is_some_and(|presented| self.tokens().iter().any(|token| token.matches(presented.as_bytes())))
     }
 
-    /// Returns the request with its body intact, and whether it is signed with an accepted token.
-    async fn verify_signature(&self, path: &str, request: Request) -> Result<(Request, bool), Box<Response>> {
+    /// True if the request is signed with an accepted token. Its body stays intact.
+    async fn verify_signature(&self, request: &mut Request) -> Result<bool, Box<Response>> {
         let presented = credentials(request.headers(), ADMIN_AUTH_SCHEME).map(str::to_owned);
         let parts = presented.as_deref().and_then(|presented| presented.split_once(' '));
         let Some((challenge, signature)) = parts else {
-            return Ok((request, false));
+            return Ok(false);
         };
         let tokens = self.tokens();
         if !tokens.iter().any(|token| is_fresh(token, challenge)) {
-            return Ok((request, false));
+            return Ok(false);
         }
-        let (head, body) = request.into_parts();
+        // The path prefix has been stripped from the URI used for routing, but the client signed the original one.
+        let path = original_uri(request)
+            .path_and_query()
+            .map_or_else(String::new, ToString::to_string);
+        let body = std::mem::take(request.body_mut());
         let body = to_bytes(body, MAX_SIGNED_BODY_BYTES).await.map_err(|error| {
             let text = format!("cannot read the admin request: {error}\n");
             Box::new((StatusCode::BAD_REQUEST, text).into_response())
         })?;
         let is_signed_by = |token: &AdminToken| -> bool {
-            let expected = token.signature(challenge, &head.method, path, &body);
+            let expected = token.signature(challenge, request.method(), &path, &body);
             hex::encode(expected).as_bytes().ct_eq(signature.as_bytes()).into()
         };
         let is_valid = tokens.iter().any(is_signed_by);
-        Ok((Request::from_parts(head, Body::from(body)), is_valid))
+        *request.body_mut() = Body::from(body);
+        Ok(is_valid)
     }
 
     /// Builds the rejection response, which gives the location of the token and a challenge.
@@ -205,6 +221,12 @@ impl AdminRequestGuard {
         let mut response = AuthRejection::MissingAdminToken(self.file.display().to_string()).respond(headers);
         let response_headers = response.headers_mut();
         response_headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"operator\""));
+        self.add_challenge(response_headers);
+        response
+    }
+
+    /// Adds the headers with which `vtctl` finds the token and signs its next request.
+    pub(super) fn add_challenge(&self, response_headers: &mut HeaderMap) {
         if let Ok(file) = HeaderValue::from_bytes(self.file.as_os_str().as_bytes()) {
             response_headers.insert(ADMIN_TOKEN_FILE_HEADER, file);
         }
@@ -213,7 +235,6 @@ impl AdminRequestGuard {
         {
             response_headers.insert(ADMIN_CHALLENGE_HEADER, challenge);
         }
-        response
     }
 }
 
@@ -227,7 +248,7 @@ async fn maintain_token_file(guard: Weak<AdminRequestGuard>) {
 }
 
 /// A request with credentials is never a handshake: the header must not hide attempts to guess the token.
-fn is_handshake(headers: &HeaderMap) -> bool {
+pub(super) fn is_handshake(headers: &HeaderMap) -> bool {
     headers.contains_key(ADMIN_HANDSHAKE_HEADER) && !headers.contains_key(AUTHORIZATION)
 }
 
@@ -281,13 +302,14 @@ fn ensure_private_dir(folder: &Path) -> bool {
 }
 
 /// Replaces the file atomically, so that concurrent readers see either the old or the new token.
-fn write_token_file(path: &Path, token: &AdminToken) -> io::Result<()> {
+pub(super) fn write_token_file(path: &Path, token: &str) -> io::Result<()> {
     let temp_path = path.with_extension("new");
     // A file left behind by a crash may belong to another user.
     let _ = std::fs::remove_file(&temp_path);
     let mut options = std::fs::OpenOptions::new();
     let mut file = options.write(true).create_new(true).mode(0o600).open(&temp_path)?;
-    writeln!(file, "{}", token.as_str())?;
+    writeln!(file, "{token}")?;
+    file.sync_all()?;
     std::fs::rename(&temp_path, path)
 }
 
@@ -323,30 +345,22 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let guard = start_guard(dir.path(), &[]);
         std::fs::remove_file(token_file_path(dir.path())).unwrap();
-        let rejection = guard.admit(ADMIN, PATH, admin_request(None, "a")).await.unwrap_err();
+        let rejection = guard.admit(ADMIN, admin_request(None, "a")).await.unwrap_err();
         assert_eq!(rejection.status(), 401);
         let file = PathBuf::from(header(&rejection, ADMIN_TOKEN_FILE_HEADER));
         assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
         let token = AdminToken::from_file(&file).unwrap();
         let challenge = header(&rejection, ADMIN_CHALLENGE_HEADER);
         let signed = |body: &str| Some(token.authorization(&challenge, &Method::POST, PATH, body.as_bytes()));
-        let admitted = guard.admit(ADMIN, PATH, admin_request(signed("a"), "a")).await.unwrap();
+        let admitted = guard.admit(ADMIN, admin_request(signed("a"), "a")).await.unwrap();
         assert_eq!(to_bytes(admitted.into_body(), 9).await.unwrap(), "a");
         let presented = format!("Bearer {}", token.as_str());
-        assert!(
-            guard
-                .admit(ADMIN, PATH, admin_request(Some(presented), "a"))
-                .await
-                .is_ok()
-        );
+        assert!(guard.admit(ADMIN, admin_request(Some(presented), "a")).await.is_ok());
         // The signature is not valid for a different body or path.
-        assert!(guard.admit(ADMIN, PATH, admin_request(signed("a"), "b")).await.is_err());
-        assert!(
-            guard
-                .admit(ADMIN, "/cluster/remove", admin_request(signed("a"), "a"))
-                .await
-                .is_err()
-        );
+        assert!(guard.admit(ADMIN, admin_request(signed("a"), "b")).await.is_err());
+        let mut other_path = admin_request(signed("a"), "a");
+        *other_path.uri_mut() = "/cluster/remove".parse().unwrap();
+        assert!(guard.admit(ADMIN, other_path).await.is_err());
         for bad in [
             "Bearer vt-operator-",
             "Bearer x",
@@ -357,7 +371,7 @@ mod tests {
         ] {
             assert!(
                 guard
-                    .admit(ADMIN, PATH, admin_request(Some(bad.to_owned()), "a"))
+                    .admit(ADMIN, admin_request(Some(bad.to_owned()), "a"))
                     .await
                     .is_err(),
                 "{bad}"
@@ -377,7 +391,7 @@ mod tests {
         ] {
             let signed = token.authorization(&challenge(&token, now() - age), &Method::POST, PATH, b"a");
             assert_eq!(
-                guard.admit(ADMIN, PATH, admin_request(Some(signed), "a")).await.is_ok(),
+                guard.admit(ADMIN, admin_request(Some(signed), "a")).await.is_ok(),
                 is_accepted,
                 "{age} s"
             );
@@ -394,12 +408,8 @@ mod tests {
         let _one = start_guard(one.path(), &["new", "old"]);
         let node = start_guard(other.path(), &["old", "new"]);
         let _stranger = start_guard(stranger.path(), &[]);
-        assert!(node.admit(ADMIN, PATH, admin_request(token(&one), "")).await.is_ok());
-        assert!(
-            node.admit(ADMIN, PATH, admin_request(token(&stranger), ""))
-                .await
-                .is_err()
-        );
+        assert!(node.admit(ADMIN, admin_request(token(&one), "")).await.is_ok());
+        assert!(node.admit(ADMIN, admin_request(token(&stranger), "")).await.is_err());
     }
 
     #[tokio::test]

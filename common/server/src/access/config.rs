@@ -1,5 +1,6 @@
 //! The access control flags and the `AccessControl` built from them.
 
+use super::admin_guard::AdminRequestGuard;
 use super::cluster_secrets::ClusterSecrets;
 use super::file;
 use super::file_error::UsersFileError;
@@ -7,6 +8,7 @@ use super::gate::AuthGate;
 use super::hosts::HostName;
 use super::permissions::RoutePermissions;
 use super::providers::RemoteProviderRegistry;
+use super::query_token::{DefaultQueryToken, QueryTokenConfig, QueryTokenError};
 use super::revocations::RevocationTracker;
 use super::users::UserRegistry;
 use crate::tenancy::TenantRegistry;
@@ -20,8 +22,9 @@ use std::sync::Arc;
 /// Access control flags.
 #[derive(Args, Clone, Debug, Default)]
 pub struct AccessConfig {
-    /// TOML file with users, their permissions and their tenants. Without it, anyone can send and query spans, and
-    /// admin requests that change or delete something require the admin token. The file is reloaded when it changes
+    /// TOML file with users, their permissions and their tenants. Without it, anyone can send spans, queries beyond
+    /// loopback require the query token, and admin requests that change or delete something require the admin token. The
+    /// file is reloaded when it changes
     #[arg(long = "auth.config", value_name = "FILE")]
     pub auth_config: Option<PathBuf>,
     /// Without --auth.config: also accept admin requests that have no admin token. Anyone who can reach the port can
@@ -44,6 +47,8 @@ pub enum AccessError {
     Invalid { path: PathBuf, reason: UsersFileError },
     #[error("cannot generate the session signing key: the system's random number generator failed")]
     NoRandomness,
+    #[error(transparent)]
+    QueryToken(#[from] QueryTokenError),
 }
 
 /// The users of a process, if authentication is enabled. Cheap to clone.
@@ -61,11 +66,7 @@ impl AccessConfig {
             return Ok(AccessControl(None));
         };
         let files = vec![path.clone()];
-        // Sessions signed with this key survive a reload of the file, but not a restart.
-        let mut process_key = [0; 32];
-        SystemRandom::new()
-            .fill(&mut process_key)
-            .map_err(|_| AccessError::NoRandomness)?;
+        let process_key = new_process_key()?;
         let remotes = RemoteProviderRegistry::default();
         let revocations = Arc::<RevocationTracker>::default();
         HotReloaded::watch("users", files, move || {
@@ -78,14 +79,28 @@ impl AccessConfig {
 }
 
 impl AccessControl {
+    /// Returns the access control of a server that serves queries and has no users file.
+    pub(crate) fn without_users(
+        config: &QueryTokenConfig,
+        is_exposed: bool,
+        default: DefaultQueryToken,
+        admin_guard: &Arc<AdminRequestGuard>,
+    ) -> Result<Self, AccessError> {
+        let Some(tokens) = config.load(is_exposed, default, admin_guard)? else {
+            return Ok(Self(None));
+        };
+        let users = UserRegistry::for_query_tokens(tokens, &new_process_key()?);
+        Ok(Self(Some(users.into())))
+    }
+
     /// Returns the auth middleware for a listener.
     pub fn gate(&self, permissions: RoutePermissions, tenants: Option<HotReloaded<TenantRegistry>>) -> AuthGate {
         AuthGate::new(permissions, self.0.clone(), tenants)
     }
 
-    /// True if clients must authenticate.
+    /// True if there is a users file. A query token does not count.
     pub fn has_users(&self) -> bool {
-        self.0.is_some()
+        self.users().is_some_and(|users| users.query_tokens.is_none())
     }
 
     /// Returns warnings about the current users file. They name users and groups, so only admins may see them.
@@ -97,6 +112,15 @@ impl AccessControl {
     pub(super) fn users(&self) -> Option<Arc<UserRegistry>> {
         self.0.as_ref().map(HotReloaded::load_full)
     }
+}
+
+/// Sessions signed with this key survive a reload of the users file, but not a restart.
+fn new_process_key() -> Result<[u8; 32], AccessError> {
+    let mut key = [0; 32];
+    SystemRandom::new()
+        .fill(&mut key)
+        .map_err(|_| AccessError::NoRandomness)?;
+    Ok(key)
 }
 
 fn load_users(

@@ -84,13 +84,22 @@ impl AuthGate {
         // Browsers attach cookies to every same-site request, even if a page of a different origin triggers it.
         let session = sessions::parse_cookie(request.headers()).filter(|_| !is_cross_site(request));
         let audit = AuditContext::from_extensions(request.extensions());
-        let admitted = match self.check_browser(requirement, request, &audit) {
-            Ok(()) => {
-                self.decide(requirement, request.uri(), request.headers(), session, peer, &audit)
-                    .await
-            }
+        let users = self.users.as_ref().map(HotReloaded::load_full);
+        let query_tokens = users.as_ref().and_then(|users| users.query_tokens.as_deref());
+        let browser_check = self.check_browser(requirement, request, &audit);
+        let has_admin_token = match query_tokens {
+            Some(tokens) if browser_check.is_ok() => tokens.admin_guard.authenticate(request).await?,
+            _ => false,
+        };
+        let (uri, headers) = (request.uri(), request.headers());
+        let admitted = match browser_check {
+            Ok(()) if has_admin_token => self.decide_for(None, requirement, uri, headers, &audit).await,
+            Ok(()) => self.decide(requirement, uri, headers, session, peer, &audit).await,
             Err(rejection) => Err(rejection),
         };
+        if let (Err(AuthRejection::Unauthenticated(_)), Some(tokens), Some(users)) = (&admitted, query_tokens, &users) {
+            return Err(Box::new(tokens.rejection(request, &users.providers)));
+        }
         match admitted {
             Ok(AdmittedRequest { scope, user }) => {
                 if let Some(first) = scope.tenants.first() {
@@ -99,10 +108,12 @@ impl AuthGate {
                 scope.add_to(request.extensions_mut());
                 if let Some(user) = user {
                     request.extensions_mut().insert(UserName(user.name.clone()));
-                    request.extensions_mut().insert(Principal {
-                        user,
-                        requested_tenants: scope.tenants,
-                    });
+                    if user.is_limited_by_grants() {
+                        request.extensions_mut().insert(Principal {
+                            user,
+                            requested_tenants: scope.tenants,
+                        });
+                    }
                 }
                 Ok(())
             }
@@ -206,7 +217,20 @@ impl AuthGate {
             audit.set_user(&user.name);
             audit.set_user_id(user.subject());
         }
-        let mut scope = self.authorize(requirement, uri, headers, user.as_deref(), audit)?;
+        self.decide_for(user, requirement, uri, headers, audit).await
+    }
+
+    /// Like [`Self::decide`], once the user is known.
+    async fn decide_for(
+        &self,
+        user: Option<Arc<AuthUser>>,
+        requirement: AccessRequirement,
+        uri: &Uri,
+        headers: &HeaderMap,
+        audit: &AuditContext,
+    ) -> Result<AdmittedRequest, AuthRejection> {
+        let limited_user = user.as_deref().filter(|user| user.is_limited_by_grants());
+        let mut scope = self.authorize(requirement, uri, headers, limited_user, audit)?;
         if let Some(binder) = &self.name_binder {
             scope.check_name(requirement, headers, binder).await?;
         }
@@ -273,6 +297,7 @@ fn is_public(requirement: AccessRequirement, users: &UserRegistry) -> bool {
         AccessRequirement::Public | AccessRequirement::InternalRpc => true,
         AccessRequirement::Health => users.health_is_public,
         AccessRequirement::Permission(Permission::Metrics) => users.metrics_are_public,
+        AccessRequirement::Permission(Permission::Insert) => users.query_tokens.is_some(),
         AccessRequirement::Permission(_)
         | AccessRequirement::MultiTenantSelect
         | AccessRequirement::TenantListing

@@ -20,6 +20,8 @@ use std::sync::Arc;
 pub enum LoginError {
     #[error("wrong username or password")]
     InvalidCredentials,
+    #[error("this is not the query token")]
+    InvalidQueryToken,
     #[error("too many password checks are in progress: try again")]
     TooManyChecks,
     #[error("this server has no users configured: no sign-in is required")]
@@ -30,6 +32,8 @@ pub enum LoginError {
 #[derive(Serialize, Default)]
 pub struct LoginOptions {
     passwords: bool,
+    /// True if the password is the query token, and there are no user names.
+    query_token: bool,
     providers: Vec<SsoLoginOption>,
     /// The providers for `vtctl login`.
     device_logins: Vec<DeviceLoginOption>,
@@ -79,6 +83,7 @@ impl AccessControl {
         });
         LoginOptions {
             passwords: users.has_password_users(),
+            query_token: users.query_tokens.is_some(),
             providers: providers.collect(),
             device_logins: users.providers.device_logins(),
         }
@@ -135,7 +140,11 @@ impl AccessControl {
             | AuthFailure::RevocationsUnknown
             | AuthFailure::Token(_) => {
                 count_rejection();
-                LoginError::InvalidCredentials
+                if users.query_tokens.is_some() {
+                    LoginError::InvalidQueryToken
+                } else {
+                    LoginError::InvalidCredentials
+                }
             }
         })
     }

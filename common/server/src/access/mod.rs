@@ -2,8 +2,8 @@
 //! providers; and the auth middleware in front of all routes. Each component declares the
 //! permissions that its paths require ([`RoutePermissions`]).
 //!
-//! Without a users file, anyone may send and query spans, but admin requests require the admin token
-//! ([`AdminRequestGuard`]).
+//! Without a users file, anyone may send spans. Queries beyond loopback require the query token ([`QueryTokenConfig`]),
+//! and admin requests require the admin token ([`AdminRequestGuard`]).
 
 mod admin_guard;
 mod admin_scope;
@@ -21,6 +21,7 @@ mod login;
 mod passwords;
 mod permissions;
 mod providers;
+mod query_token;
 mod rejection;
 mod requested_scope;
 mod revocations;
@@ -46,5 +47,6 @@ pub use providers::{
     DeviceLoginOption, LoginRedirect, MCP_PATH, MCP_RESOURCE_PATHS, MCP_TEMPO_PATH, ProviderDataError, ProviderError,
     RESOURCE_METADATA_PATH, ResourceMetadata, SsoLoginOutcome, TrustSettings, account_prompt_cookie,
 };
+pub use query_token::{DefaultQueryToken, QueryTokenConfig, QueryTokenError};
 pub use revocations::RevocationStore;
 pub use user::{Principal, UserName};

@@ -40,6 +40,7 @@ pub(super) enum AuthSource {
         /// True if the provider omitted groups, so that grants may be missing.
         groups_truncated: bool,
     },
+    QueryToken,
 }
 
 /// A set of permissions in a set of tenants. Process-wide permissions apply regardless of the tenants.
@@ -101,6 +102,20 @@ impl AuthUser {
         }
     }
 
+    /// Returns the user that stands for everyone who has the query token.
+    pub(super) fn query_token_holder() -> Self {
+        let grant = PermissionGrant {
+            permissions: vec![Permission::Select],
+            tenants: vec![TenantPattern::All],
+        };
+        Self::new("query-token".into(), vec![grant], AuthSource::QueryToken)
+    }
+
+    /// False for the holders of the query token. They may do what anyone may do on a server that needs no credentials.
+    pub(super) fn is_limited_by_grants(&self) -> bool {
+        !matches!(self.auth_source, AuthSource::QueryToken)
+    }
+
     /// Returns warnings about the settings of a user in the users file.
     pub(super) fn config_warnings(&self) -> impl Iterator<Item = String> {
         let owner = format!("user {:?}", self.name);
@@ -113,26 +128,28 @@ impl AuthUser {
         match &self.auth_source {
             AuthSource::File { password, .. } => password.as_deref(),
             AuthSource::Provider { .. } => None,
+            // Its sessions are those of a password, but they are bound to the token by their key instead of a hash.
+            AuthSource::QueryToken => Some(""),
         }
     }
 
     pub(super) fn token(&self) -> Option<&TokenDigest> {
         match &self.auth_source {
             AuthSource::File { token, .. } => token.as_ref(),
-            AuthSource::Provider { .. } => None,
+            AuthSource::Provider { .. } | AuthSource::QueryToken => None,
         }
     }
 
     pub(super) fn provider(&self) -> Option<&str> {
         match &self.auth_source {
-            AuthSource::File { .. } => None,
+            AuthSource::File { .. } | AuthSource::QueryToken => None,
             AuthSource::Provider { name, .. } => Some(name),
         }
     }
 
     pub(super) fn subject(&self) -> Option<&str> {
         match &self.auth_source {
-            AuthSource::File { .. } => None,
+            AuthSource::File { .. } | AuthSource::QueryToken => None,
             AuthSource::Provider { subject, .. } => subject.as_deref(),
         }
     }

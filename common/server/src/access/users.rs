@@ -3,8 +3,9 @@
 use super::credentials::{ClientCredentials, parse_credentials};
 use super::passwords::{PasswordVerifier, TooManyChecks};
 use super::providers::{IdentityProviders, ProviderError, TokenRoute};
+use super::query_token::QueryTokens;
 use super::revocations::{RevocationTracker, SessionGroup, SignedSession};
-use super::sessions::{SESSION_TTL, SessionCookie, SessionSigner};
+use super::sessions::{SESSION_TTL, SessionCookie, SessionKeys, SessionSigner};
 use super::user::{AuthUser, TokenDigest, token_digest};
 use axum::http::HeaderMap;
 use common_cluster::SessionGroupId;
@@ -21,6 +22,8 @@ pub(super) struct UserRegistry {
     pub(super) revocations: Arc<RevocationTracker>,
     pub(super) health_is_public: bool,
     pub(super) metrics_are_public: bool,
+    /// Set if there is no users file. The only user then stands for the holders of these tokens.
+    pub(super) query_tokens: Option<Arc<QueryTokens>>,
 }
 
 /// The reason why a client could not be authenticated.
@@ -51,6 +54,17 @@ impl UserRegistry {
             revocations: Arc::default(),
             health_is_public,
             metrics_are_public,
+            query_tokens: None,
+        }
+    }
+
+    /// Returns the registry of a server without a users file.
+    pub(super) fn for_query_tokens(tokens: Arc<QueryTokens>, process_key: &[u8]) -> Self {
+        let sessions = SessionSigner::new(SessionKeys::from_cluster(tokens.accepted.clone(), process_key));
+        let users = vec![AuthUser::query_token_holder()];
+        Self {
+            query_tokens: Some(tokens),
+            ..Self::new(users, IdentityProviders::none(), sessions, true, true)
         }
     }
 
@@ -169,6 +183,10 @@ impl UserRegistry {
     ) -> Result<Arc<AuthUser>, AuthFailure> {
         let found = match credentials {
             ClientCredentials::Missing => return Err(AuthFailure::MissingCredentials),
+            _ if self.query_tokens.is_some() => {
+                let is_valid = self.query_tokens.iter().any(|tokens| tokens.accept(&credentials));
+                self.users.first().filter(|_| is_valid)
+            }
             ClientCredentials::Malformed => None,
             ClientCredentials::Bearer(token) => {
                 let digest = token_digest(&token);

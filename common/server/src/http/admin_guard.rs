@@ -1,7 +1,6 @@
 //! Middleware that checks the admin token. It runs just before the handler, so an unknown route returns 404 with or
 //! without the token.
 
-use super::path::OriginalRequestUri;
 use crate::access::{AccessRequirement, AdminRequestGuard, Permission, RoutePermissions};
 use axum::Router;
 use axum::extract::{Request, State};
@@ -46,11 +45,30 @@ async fn check_admin_request(State(state): State<AdminGuardState>, mut request: 
     let Some(admin_guard) = state.admin_guard else {
         return (StatusCode::FORBIDDEN, "this component does not accept admin requests\n").into_response();
     };
-    // The path prefix has been stripped from the URI used for routing, but the client signed the original one.
-    let original = request.extensions().get::<OriginalRequestUri>();
-    let original = original.map_or(request.uri(), |original| &original.0);
-    let path = original.path_and_query().map_or_else(String::new, ToString::to_string);
-    match admin_guard.admit(requirement, &path, request).await {
+    run_if_admitted(&admin_guard, requirement, request, next).await
+}
+
+/// Wraps `routes` so that all their requests must pass `admin_guard`, including those that change nothing.
+pub(crate) fn require_admin_token(routes: Router, admin_guard: Arc<AdminRequestGuard>) -> Router {
+    let check = async |State(admin_guard): State<Arc<AdminRequestGuard>>, request: Request, next: Next| {
+        run_if_admitted(
+            &admin_guard,
+            AccessRequirement::Permission(Permission::Admin),
+            request,
+            next,
+        )
+        .await
+    };
+    routes.route_layer(from_fn_with_state(admin_guard, check))
+}
+
+async fn run_if_admitted(
+    admin_guard: &Arc<AdminRequestGuard>,
+    requirement: AccessRequirement,
+    request: Request,
+    next: Next,
+) -> Response {
+    match admin_guard.admit(requirement, request).await {
         Ok(request) => next.run(request).await,
         Err(rejection) => *rejection,
     }

@@ -11,6 +11,10 @@ use common_base::tls::TlsConfig;
 #[derive(clap::Args, Clone, Debug)]
 #[command(next_help_heading = "HTTP")]
 pub struct HttpConfig {
+    /// Listen on all interfaces instead of 127.0.0.1 where an address has its default value. The container image and the
+    /// systemd units set this
+    #[arg(long = "listenOnAllInterfaces")]
+    pub listen_on_all_interfaces: bool,
     /// Prefix of all HTTP paths, such as /traces. Set it if a proxy forwards paths with this prefix
     #[arg(long = "http.pathPrefix", default_value = "", value_name = "PATH")]
     pub http_path_prefix: PathPrefix,

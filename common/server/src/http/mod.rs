@@ -37,6 +37,7 @@ mod unread_body;
 pub mod victoriatraces;
 
 pub use admin_guard::guard_admin_requests;
+pub(crate) use admin_guard::require_admin_token;
 pub use app::HttpApp;
 pub(crate) use audit_layer::audit_admin_requests;
 pub use body::BodyError;

@@ -1,5 +1,6 @@
 //! Normalizes request paths: collapses repeated slashes and strips the configured prefix.
 
+use crate::original_uri::original_uri;
 use axum::extract::Request;
 use axum::http::header::LOCATION;
 use axum::http::{StatusCode, Uri};
@@ -11,22 +12,10 @@ use std::str::FromStr;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PathPrefix(String);
 
-/// The URI of a request before normalization. It is stored in the request extensions if normalization changed it.
-#[derive(Clone, Debug)]
-pub(super) struct OriginalRequestUri(pub(super) Uri);
-
-impl OriginalRequestUri {
-    /// Returns the path as the client sent it.
-    fn path(request: &Request) -> &str {
-        let original = request.extensions().get::<Self>();
-        original.map_or(request.uri(), |original| &original.0).path()
-    }
-}
-
 /// Redirects a browser to `target` inside the directory that it requested, possibly without the trailing slash. The
 /// location is relative, because the server cannot know which prefix a proxy has stripped.
 pub fn redirect_into_directory(request: &Request, target: &str) -> Response {
-    let original = OriginalRequestUri::path(request);
+    let original = original_uri(request).path();
     let folder = match original.rsplit('/').next() {
         None | Some("") => String::new(),
         Some(last) => format!("{last}/"),

@@ -24,4 +24,9 @@ pub enum SetupError {
     Secret(#[from] SecretError),
     #[error("no storage node is configured: set --storageNode=host:port")]
     NoStorageNode,
+    #[error(
+        "this node's cluster includes {node}, but other hosts cannot connect to the default address {listen_addr}: set \
+         --listenOnAllInterfaces, or choose an address with --httpListenAddr"
+    )]
+    UnreachableNode { listen_addr: String, node: String },
 }

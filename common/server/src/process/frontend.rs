@@ -4,7 +4,7 @@ use super::{ServerProcess, SetupError};
 use crate::access::AdminRequestGuard;
 use crate::http::{HttpConfig, ServerLifecycle, ServerPhase};
 use crate::rpc::{ClusterTenantNames, RemoteClusterView, SecretConfig, StorageNodesConfig};
-use common_base::config::EffectiveFlags;
+use common_base::config::{EffectiveFlags, ListenAddr};
 use common_base::telemetry::MetricsRegistry;
 use std::sync::Arc;
 
@@ -19,10 +19,11 @@ impl FrontendNode {
     /// called within a Tokio runtime.
     ///
     /// # Errors
-    /// Fails if `storage` lists no node, or if the secret or a TLS file cannot be read.
+    /// Fails if `storage` lists no node, or if a required secret is missing, or if the secret or a TLS file cannot be read.
     pub fn start(
         storage: Option<StorageNodesConfig>,
         secret: &SecretConfig,
+        listen_addr: &ListenAddr,
         http: &HttpConfig,
         flags: EffectiveFlags,
         metrics: MetricsRegistry,
@@ -35,6 +36,10 @@ impl FrontendNode {
         let mut service = ServerProcess::new(http, tls, secrets.clone(), ServerLifecycle::starting(), flags, metrics)?;
         if has_storage && storage.storage_node.is_empty() {
             return Err(SetupError::NoStorageNode);
+        }
+        if has_storage {
+            let has_mutual_tls = storage.tls.storage_node_tls && storage.tls.storage_node_tls_cert_file.is_some();
+            secret.check_required(listen_addr, &http.access, has_mutual_tls)?;
         }
         if !service.access().has_users() {
             let optional = http.access.admin_token_optional;

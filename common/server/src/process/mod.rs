@@ -2,12 +2,14 @@
 //! module is independent of the role that the process serves.
 
 mod error;
+mod exposure;
 mod frontend;
 mod service;
 mod signal;
 mod startup;
 
 pub use error::SetupError;
+pub use exposure::check_reachable;
 pub use frontend::FrontendNode;
 pub use service::ServerProcess;
 pub use signal::{ShutdownSignals, drain_on_signal};

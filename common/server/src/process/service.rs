@@ -1,16 +1,19 @@
 //! The serving phase shared by all binaries: servers with operational endpoints, and graceful shutdown on a signal.
 
 use super::{SetupError, ShutdownSignals, drain_on_signal};
-use crate::access::{AccessControl, AdminRequestGuard, AllowedHosts, ClusterSecrets, RoutePermissions};
+use crate::access::{
+    AccessControl, AdminRequestGuard, AllowedHosts, ClusterSecrets, DefaultQueryToken, QueryTokenConfig,
+    RoutePermissions,
+};
 use crate::audit::AuditLog;
 use crate::http::{
     ConnectionLimits, CorsPolicy, HttpApp, HttpConfig, ListenerDirectory, MAIN_LISTENER,
     OPERATIONAL_REQUIRED_PERMISSIONS, OperationalState, PathPrefix, ServerGroup, ServerLifecycle, ServerPhase,
-    audit_admin_requests, guard_admin_requests, health_router, openapi_router, operational_router,
+    audit_admin_requests, guard_admin_requests, health_router, openapi_router, operational_router, require_admin_token,
 };
 use crate::tenancy::{TenantNameBinder, TenantNameStore, TenantRegistry};
 use axum::Router;
-use common_base::config::EffectiveFlags;
+use common_base::config::{EffectiveFlags, ListenAddr};
 use common_base::reload::HotReloaded;
 use common_base::telemetry::MetricsRegistry;
 use common_base::tls::ServerTls;
@@ -105,6 +108,35 @@ impl ServerProcess {
     /// from users with the required permission.
     pub fn set_admin_guard(&mut self, admin_guard: Arc<AdminRequestGuard>) {
         self.admin_guard = Some(admin_guard);
+    }
+
+    /// Without users, makes queries require the query token if `config` names a file, or if other hosts can reach one of
+    /// the `listeners` that serve them. Call this after [`Self::set_admin_guard`], and before anything else uses
+    /// [`Self::access`].
+    ///
+    /// # Errors
+    /// Fails if the token cannot be read or derived.
+    pub fn protect_queries(
+        &mut self,
+        config: &QueryTokenConfig,
+        listeners: &[&ListenAddr],
+        default: DefaultQueryToken,
+    ) -> Result<(), SetupError> {
+        if let Some(admin_guard) = &self.admin_guard {
+            let is_exposed = listeners.iter().any(|addr| addr.is_exposed());
+            self.access = AccessControl::without_users(config, is_exposed, default, admin_guard)?;
+        } else if config.anonymous_queries || config.query_token_file.is_some() {
+            tracing::warn!("--auth.anonymousQueries and --auth.queryTokenFile have no effect with --auth.config");
+        }
+        Ok(())
+    }
+
+    /// Without users, makes all requests to `routes` require the admin token.
+    pub fn require_admin_token(&self, routes: Router) -> Router {
+        match &self.admin_guard {
+            Some(admin_guard) => require_admin_token(routes, admin_guard.clone()),
+            None => routes,
+        }
     }
 
     /// Redirects browsers from the root path of the main listener to `path`.

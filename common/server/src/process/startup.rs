@@ -1,5 +1,6 @@
 //! The setup and teardown shared by the `main` functions of all server binaries.
 
+use super::exposure;
 use clap::{Args, Command};
 use common_base::config::{EffectiveFlags, FlagSource, load_or_exit};
 use common_base::memory::{MemoryConfig, start_memory_monitor};
@@ -132,6 +133,13 @@ fn log_start(name: &str, flags: &EffectiveFlags) {
         tracing::info!(
             variables,
             "ignored environment variables for flags that only other components have"
+        );
+    }
+    for flag in exposure::loopback_defaults(flags) {
+        tracing::warn!(
+            "other hosts cannot connect to {}: to allow that, set --listenOnAllInterfaces, or another --{}",
+            flag.value,
+            flag.name
         );
     }
     for warning in flags.ineffective_flag_warnings() {

@@ -2,7 +2,9 @@
 
 use super::credentials::NodeCredentials;
 use super::secrets::SharedSecretSet;
+use crate::access::AccessConfig;
 use clap::Args;
+use common_base::config::ListenAddr;
 use common_base::reload::HotReloaded;
 use common_base::tls::StorageNodeTlsConfig;
 use std::io;
@@ -22,9 +24,9 @@ pub struct StorageNodesConfig {
 /// The shared secret that the nodes of a cluster authenticate each other with.
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct SecretConfig {
-    /// File with the shared secret that cluster nodes use to authenticate each other, the same on all nodes. Without
-    /// it, a node trusts anyone who can connect. Each line is a secret: the node sends the first one and accepts all of
-    /// them. The file is reloaded when it changes
+    /// File with the shared secret that cluster nodes use to authenticate each other, the same on all nodes. A node
+    /// that listens beyond loopback or has users needs it, unless it uses mutual TLS. Each line is a secret: the node
+    /// sends the first one and accepts all of them. The file is reloaded when it changes
     #[arg(long = "cluster.secretFile", value_name = "FILE")]
     pub cluster_secret_file: Option<PathBuf>,
 }
@@ -36,9 +38,32 @@ pub enum SecretError {
     Unreadable { path: PathBuf, error: io::Error },
     #[error("the cluster secret in {0:?} is empty")]
     Empty(PathBuf),
+    #[error(
+        "a cluster node that listens beyond loopback or has users must authenticate its peers: set --cluster.secretFile \
+         to a file with the same random secret on all nodes, or use mutual TLS. In a running cluster, also set \
+         --cluster.secretOptional on the storage nodes until all nodes have the secret"
+    )]
+    Required,
 }
 
 impl SecretConfig {
+    /// Checks that the nodes of this cluster can tell each other from strangers, who could otherwise read all tenants.
+    ///
+    /// # Errors
+    /// Fails if the node has neither a secret nor mutual TLS, unless it has no users and listens on loopback.
+    pub fn check_required(
+        &self,
+        listen_addr: &ListenAddr,
+        access: &AccessConfig,
+        has_mutual_tls: bool,
+    ) -> Result<(), SecretError> {
+        let is_needed = listen_addr.is_exposed() || access.auth_config.is_some();
+        if is_needed && self.cluster_secret_file.is_none() && !has_mutual_tls {
+            return Err(SecretError::Required);
+        }
+        Ok(())
+    }
+
     /// Reads the secrets now, and again whenever the file changes. Must be called within a Tokio runtime.
     ///
     /// # Errors

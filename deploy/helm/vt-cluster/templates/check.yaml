@@ -36,6 +36,17 @@
 {{- if and $storage.enabled (include "vt.cluster.changesSecret" .) }}
 {{- $errors = append $errors "cluster.secretName differs from the secret of the running storage nodes, which would reject the new nodes. Start with a copy of the current secret, then rotate it (docs/security/tls.md)" }}
 {{- end }}
+{{- $unauthenticated := list }}
+{{- range $name := list "vtinsert" "vtselect" "vtstorage" }}
+{{- $values := get $.Values $name }}
+{{- $given := pick $values "extraArgs" "env" | toJson | lower }}
+{{- $isConfiguredElsewhere := or (hasKey (default (dict) $values.extraArgs) "config") $values.envFrom (regexMatch "secretfile|tlscafile" $given) }}
+{{- $onlyFederates := and (eq $name "vtselect") (or (and $.Values.federation.members (not $storage.enabled)) (regexMatch "storagenode.(bearertoken|username)" $given)) }}
+{{- if and $values.enabled (not (or $isConfiguredElsewhere $onlyFederates)) }}{{ $unauthenticated = append $unauthenticated $name }}{{ end }}
+{{- end }}
+{{- if and $unauthenticated (not (or .Values.tls.secretName (include "vt.cluster.secretName" .) (include "vt.isFirstImage" .))) }}
+{{- $errors = append $errors (printf "%s would not start without a cluster secret, which the chart cannot generate here: set cluster.secretName to a Secret with the key `secret`, with the same content in all releases of the cluster" (join ", " $unauthenticated)) }}
+{{- end }}
 {{- if and $storage.enabled .Values.auth.secretName (not .Values.auth.operatorSecretName) }}
 {{- $errors = append $errors "auth.secretName needs auth.operatorSecretName: set it to a Secret with the token of the user that drains storage nodes" }}
 {{- end }}

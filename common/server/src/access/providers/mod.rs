@@ -77,6 +77,10 @@ pub(super) struct IdentityProviders {
 }
 
 impl IdentityProviders {
+    pub(super) fn none() -> Self {
+        Self::new(Vec::new())
+    }
+
     fn new(all: Vec<IdentityProvider>) -> Self {
         let token_cache = Cache::new(if all.is_empty() { 1 } else { TOKEN_CACHE_CAPACITY });
         Self { all, token_cache }

@@ -14,19 +14,8 @@
 
 {{/* Takes the archive's context. */}}
 {{- define "vt.archive.secret" -}}
-{{- if include "vt.archive.needsSecretJob" .root }}
----
-{{ include "vt.secretJob" (dict "root" .root "name" .name "podOf" .name "script" "archive-secret.sh") }}
-{{- else if not .root.Values.archive.secretName }}
-{{- $existing := lookup "v1" "Secret" .root.Release.Namespace (include "vt.component" .) }}
-{{- $generated := dict "token" (randAlphaNum 48 | b64enc) "live-token" (randAlphaNum 48 | b64enc) }}
----
-apiVersion: v1
-kind: Secret
-metadata:
-  {{- include "vt.metadata" (merge (dict "annotations" (dict "helm.sh/resource-policy" "keep")) .) | nindent 2 }}
-data:
-  {{- toYaml (merge (dict) (default (dict) $existing.data) $generated) | nindent 2 }}
+{{- if not .root.Values.archive.secretName }}
+{{- include "vt.tokenSecret" (merge (dict "podOf" .name "keys" (list "token" "live-token") "value" "archive.secretName") .) }}
 {{- end }}
 {{- end -}}
 

@@ -1,4 +1,4 @@
-{{/* The service account of all pods, the configuration files given in the values, and extraObjects. */}}
+{{/* The service account of all pods, the configuration files given in the values, the query token, and extraObjects. */}}
 {{- define "vt.extras" -}}
 {{- if .Values.serviceAccount.create }}
 ---
@@ -31,6 +31,7 @@ data:
   {{ $key }}: {{ b64enc $text }}
   {{- end }}
 {{- end }}
+{{- include "vt.query.secret" . }}
 {{- range .Values.extraObjects }}
 ---
 {{ tpl (ternary . (toYaml .) (kindIs "string" .)) $ }}

@@ -79,3 +79,22 @@ metadata:
 spec:
   {{- $spec | nindent 2 }}
 {{- end -}}
+
+{{/* The Secret of the component "name", with a random token under each of the "keys", or else the Job that creates it. Existing tokens
+are kept. "value" names the chart value for a Secret of the user's. */}}
+{{- define "vt.tokenSecret" -}}
+{{- $ctx := pick . "root" "name" }}
+---
+{{- if include "vt.canLookup" .root }}
+{{- $data := lookup "v1" "Secret" .root.Release.Namespace (include "vt.component" $ctx) | dig "data" (dict) }}
+{{- range .keys }}{{ $data = merge $data (dict . (randAlphaNum 48 | b64enc)) }}{{ end }}
+apiVersion: v1
+kind: Secret
+metadata:
+  {{- include "vt.metadata" (merge (dict "annotations" (dict "helm.sh/resource-policy" "keep")) $ctx) | nindent 2 }}
+data:
+  {{- toYaml $data | nindent 2 }}
+{{- else }}
+{{ include "vt.secretJob" (merge (dict "podOf" .podOf "script" "tokens.sh" "arguments" (prepend .keys .value)) $ctx) }}
+{{- end }}
+{{- end -}}

@@ -38,6 +38,10 @@ Add Grafana data sources with these URLs
   Prometheus: {{ $url }}/select/prometheus
 The web UI is at {{ include "vt.notes.scheme" . }}://localhost:{{ include "vt.port" . }}{{ include "vt.pathPrefix" . }}/ui/ while this command runs:
   kubectl -n {{ .root.Release.Namespace }} port-forward svc/{{ include "vt.component" . }} {{ include "vt.port" . }}:{{ include "vt.servicePort" . }}
+{{- with include "vt.query.secretName" .root }}
+Queries need this token. Enter it in the web UI, and give each data source the header "Authorization: Bearer TOKEN":
+  kubectl -n {{ $.root.Release.Namespace }} get secret {{ . }} -o go-template='{{ "{{.data.token | base64decode}}" }}'
+{{- end }}
 {{- range .root.Values.auth.providers }}
 {{- if .client_id }}
 Register this redirect URI with the OIDC provider {{ .name }}: {{ trimSuffix "/" $.root.Values.auth.publicUrl }}/select/ui/session/{{ .name }}/done
@@ -66,7 +70,8 @@ The gateway must call {{ include "vt.component" . }} over TLS. Create a BackendT
 {{- $path := default $.path .path -}}
 {{- if has "/" (ternary $path (list $path) (kindIs "slice" $path)) }}{{ $isOpen = true }}{{ end -}}
 {{- end -}}
-{{- if and $isOpen $ingress.enabled (include "vt.hasService" .) (not (include "vt.users.secretName" .root)) }}
+{{- $hasToken := and (ne .name "vtinsert") (include "vt.query.secretName" .root) -}}
+{{- if and $isOpen $ingress.enabled (include "vt.hasService" .) (not (or $hasToken (include "vt.users.secretName" .root))) }}
 
 WARNING: {{ .name }}.ingress exposes all paths without authentication, including /internal, /flags and /metrics. Configure users, or list only the paths that clients need.
 {{- end }}

@@ -13,6 +13,7 @@
 {{- end -}}
 {{- if has .name (list "server" "vtselect") -}}
 {{- $secrets = merge $secrets (include "vt.federation.secrets" .root | fromJson) -}}
+{{- if include "vt.query.isSupported" . }}{{ $_ := set $secrets "query-token" (include "vt.query.secretName" .root) }}{{ end -}}
 {{- $_ := set $secrets "notifier-token" .root.Values.notifier.bearerTokenSecretName -}}
 {{- range $index, $provider := .root.Values.auth.providers -}}
 {{- $_ := set $secrets (printf "client-secret-%d" $index) ($provider.clientSecretRef).name -}}
@@ -68,6 +69,8 @@ the cluster components that have the flag. */}}
 {{- range $name, $flag := include "vt.files" . | fromJson }}{{ $_ := set $flags $flag (printf "/etc/vt/%s/%s.toml" $name $name) }}{{ end -}}
 {{- if has .name (list "server" "vtselect") -}}
 {{- range $name, $value := pick .root.Values.usage "gigabytePrice" "bucketGigabytePrice" "currency" }}{{ with $value }}{{ $_ := set $flags (printf "usage.%s" $name) . }}{{ end }}{{ end -}}
+{{- if get $secrets "query-token" }}{{ $_ := set $flags "auth.queryTokenFile" "/etc/vt/query-token/token" }}{{ end -}}
+{{- if and .root.Values.auth.anonymousQueries (include "vt.query.isSupported" .) }}{{ $_ := set $flags "auth.anonymousQueries" true }}{{ end -}}
 {{- $notifier := .root.Values.notifier -}}
 {{- with $notifier.urls }}{{ $_ := set $flags "notifier.url" (join "," .) }}{{ end -}}
 {{- if get $secrets "notifier-token" }}{{ $_ := set $flags "notifier.bearerTokenFile" "/etc/vt/notifier-token/token" }}{{ end -}}

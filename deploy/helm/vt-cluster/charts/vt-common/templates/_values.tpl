@@ -174,6 +174,7 @@ configures differently. "names" are the components. */}}
 {{- $errors = append $errors "audit.trustedProxies has no effect without audit.log" -}}
 {{- end -}}
 {{- $errors = concat $errors (include "vt.users.errors" .root | fromJsonArray) -}}
+{{- $errors = concat $errors (include "vt.query.errors" .root | fromJsonArray) -}}
 {{- $errors = concat $errors (include "vt.federation.errors" .root | fromJsonArray) -}}
 {{- with $errors -}}
 {{- fail (printf "\n\n  %s\n" (join "\n  " .)) -}}

@@ -28,6 +28,8 @@
 {{- $_ := set $flags "bearerTokenFile" "/etc/vt/operator/token" -}}
 {{- else if and $secrets.cluster (not $secrets.auth) -}}
 {{- $_ := set $flags "cluster.secretFile" "/etc/vt/cluster/secret" -}}
+{{- else if and .addr (get $secrets "query-token") -}}
+{{- $_ := set $flags "bearerTokenFile" "/etc/vt/query-token/token" -}}
 {{- end -}}
 {{- toJson $flags -}}
 {{- end -}}
@@ -59,7 +61,9 @@ optional, because an Argo CD hook runs before they exist. */}}
 {{- $secrets := include "vt.secrets" . | fromJson -}}
 {{- $mounts := list -}}
 {{- $volumes := list -}}
-{{- range $folder, $secret := pick $secrets "tls" "operator" (ternary "cluster" "" (not $secrets.auth)) -}}
+{{- $flags := include "vt.vtctl.flags" . | fromJson -}}
+{{- $usesQueryToken := eq "/etc/vt/query-token/token" (toString $flags.bearerTokenFile) -}}
+{{- range $folder, $secret := pick $secrets "tls" "operator" (ternary "cluster" "" (not $secrets.auth)) (ternary "query-token" "" $usesQueryToken) -}}
 {{- $mounts = append $mounts (dict "name" $folder "mountPath" (printf "/etc/vt/%s" $folder) "readOnly" true) -}}
 {{- $volumes = append $volumes (dict "name" $folder "secret" (dict "secretName" $secret "optional" true)) -}}
 {{- end -}}
@@ -68,7 +72,7 @@ optional, because an Argo CD hook runs before they exist. */}}
 {{- $volumes = concat $volumes (default (list) $values.extraVolumes) -}}
 {{- end -}}
 {{- $arguments := list -}}
-{{- range $flag, $value := include "vt.vtctl.flags" . | fromJson -}}
+{{- range $flag, $value := $flags -}}
 {{- $arguments = append $arguments (printf "--%s=%s" $flag $value | trimSuffix "=true") -}}
 {{- end -}}
 {{- toJson (dict "mounts" $mounts "volumes" $volumes "flags" $arguments) -}}
