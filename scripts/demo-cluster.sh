@@ -40,6 +40,8 @@ pod() {
     case $flag in
       # No load balancer has to notice the shutdown.
       --http.shutdownDelay=*) continue ;;
+      # On loopback, queries need no token.
+      --auth.queryTokenFile=*) continue ;;
       --httpListenAddr=*) flag=--httpListenAddr=$addr ;;
       --otlpGRPCListenAddr=*) flag=--otlpGRPCListenAddr=$receiver ;;
       --storageDataPath=*) flag=--storageDataPath=$dir/$name ;;

@@ -13,6 +13,7 @@ TIMEOUT_SECONDS = 60
 SERVICE = f"{RELEASE}-vt-cluster-vtstorage"
 STORAGE_HOST = f"{SERVICE}.tracing.svc.cluster.local"
 SECRET = "/etc/vt/cluster/secret"
+QUERY_TOKEN = "/etc/vt/query-token/token"
 
 
 class Pod:
@@ -49,8 +50,8 @@ class Pod:
             return f"{flag}={','.join(ip + addr for addr in value.split(','))}"
         if value.startswith("/storage"):
             return f"{flag}={directory}/{ip}"
-        if value == SECRET:
-            return f"{flag}={directory}/secret"
+        if value in (SECRET, QUERY_TOKEN):
+            return f"{flag}={directory}/{pathlib.Path(value).name}"
         return argument
 
     def wait_until_ready(self):

@@ -13,6 +13,8 @@ HERE = pathlib.Path(__file__).parent
 HELM = HERE.parents[2] / "deploy" / "helm"
 LAST_RELEASE = HERE / "released" / "0.7.0"
 RELEASE = "traces"
+# The values that a release needs if the chart cannot generate its secrets.
+OWN_SECRETS = "cluster.secretName=own,auth.queryTokenSecretName=own-token"
 BINARIES = pathlib.Path(os.environ["VT_BIN_DIR"])
 
 
@@ -40,3 +42,9 @@ def find(objects, kind, component):
     fits = [o for o in objects if o["kind"] == kind and o["metadata"]["name"].endswith(component)]
     assert len(fits) == 1, f"{len(fits)} objects of kind {kind} for {component}"
     return fits[0]
+
+
+def secret_job(objects, component):
+    """The Job that creates the Secret of a component. Its name ends with a digest."""
+    (job,) = [o for o in objects if o["kind"] == "Job" and f"-{component}-secret-" in o["metadata"]["name"]]
+    return job

@@ -103,7 +103,7 @@ def post(url, value):
 
 @pytest.mark.binaries
 def test_the_rendered_archive_stores_a_trace_and_requires_credentials(tmp_path):
-    objects = template("vt-single", None, "--set=archive.enabled=true,archive.secretName=vt-archive")
+    objects = template("vt-single", None, "--set=archive.enabled=true,archive.secretName=vt-archive,auth.anonymousQueries=true")
     trace_id = "a" * 32
     now = str(time.time_ns())
     span = {"traceId": trace_id, "spanId": "b" * 16, "name": "pay", "startTimeUnixNano": now, "endTimeUnixNano": now}

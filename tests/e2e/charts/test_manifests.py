@@ -12,7 +12,7 @@ import sys
 import kubernetes_validate
 import pytest
 import yaml
-from rendered import BINARIES, HELM, HERE, RELEASE, Loader, find, helm, template, text
+from rendered import BINARIES, HELM, HERE, OWN_SECRETS, RELEASE, Loader, find, helm, secret_job, template, text
 
 CASES = [
     ("vt-cluster", None),
@@ -240,8 +240,8 @@ def test_rendering_is_deterministic():
     assert text.__wrapped__("vt-cluster") == text("vt-cluster")
     objects = template("vt-cluster", None, "--no-hooks")
     assert "Secret" not in {o["kind"] for o in objects}
-    (job,) = [o for o in objects if o["kind"] == "Job"]
-    assert job["metadata"]["annotations"]["argocd.argoproj.io/hook"] == "PreSync"
+    for component in ("cluster", "query"):
+        assert secret_job(objects, component)["metadata"]["annotations"]["argocd.argoproj.io/hook"] == "PreSync"
     # The workloads are created later, or wait for the Secret.
     for o in objects:
         if o["kind"] in ("Deployment", "StatefulSet"):
@@ -249,7 +249,13 @@ def test_rendering_is_deterministic():
 
 
 @pytest.mark.parametrize(
-    "given", ["cluster.secretName=own", "rbac.create=false", "vtselect.enabled=false", "common.image.tag=0.1.0"]
+    "given",
+    [
+        OWN_SECRETS,
+        "rbac.create=false,tls.secretName=tls,auth.anonymousQueries=true",
+        "vtselect.enabled=false,tls.secretName=tls",
+        "common.image.tag=0.1.0,auth.anonymousQueries=true",
+    ],
 )
 def test_no_secret_job_if_it_is_unneeded_or_not_permitted(given):
     objects = template("vt-cluster", None, "--no-hooks", "--set", given)
@@ -272,7 +278,7 @@ def test_generated_chart_files_are_up_to_date():
     subprocess.run([sys.executable, HELM / "generate.py", "--check"], check=True)
 
 
-@pytest.mark.parametrize("more", [[], ["--set", "vtstorage.terminationGracePeriodSeconds=5"], ["--set", "rbac.create=false"]])
+@pytest.mark.parametrize("more", [[], ["--set", "vtstorage.terminationGracePeriodSeconds=5"], ["--set", f"rbac.create=false,{OWN_SECRETS}"]])
 def test_the_grace_period_covers_the_pre_stop_hook(more):
     """Regardless of the values, because Kubernetes kills the pod when it expires."""
     pod = find(template("vt-cluster", None, *more), "StatefulSet", "vtstorage")["spec"]["template"]["spec"]
@@ -348,7 +354,7 @@ def test_storage_pods_may_read_only_their_statefulset_and_namespace():
         "exec"
     ]["command"]
     assert "/apis/apps/v1/namespaces/tracing/statefulsets/traces-vt-cluster-vtstorage" in command
-    without = template("vt-cluster", None, "--set", "rbac.create=false")
+    without = template("vt-cluster", None, "--set", f"rbac.create=false,{OWN_SECRETS}")
     assert not {"Role", "RoleBinding"} & {o["kind"] for o in without}
     assert "kubernetes" not in str(find(without, "StatefulSet", "vtstorage")["spec"]["template"]["spec"].get("volumes"))
 
@@ -450,7 +456,7 @@ SELECT_HOST = "traces-vt-cluster-vtselect.tracing.svc.cluster.local"
         ("vtselect.service.servicePort=80", [f"{SELECT_HOST}:80"]),
         ("vtselect.service.servicePort=80,vtselect.service.clusterIP=None", [f"{SELECT_HOST}:10471"]),
         ("vtstorage.extraArgs.selectNode=other:10471", ["other:10471"]),
-        ("vtselect.enabled=false", []),
+        ("vtselect.enabled=false,cluster.secretName=own", []),
         ("vtselect.extraArgs.http\\.pathPrefix=/vt", []),
         # That release would not start with the flag.
         ("common.image.tag=0.2.0", []),

@@ -180,7 +180,7 @@ def test_alerts_and_the_dashboard_are_installed_unchanged(chart):
             "vtselect.networkPolicy.enabled=true,vtselect.networkPolicy.from[0].ipBlock.cidr=192.0.2.0/24",
             {"vtinsert", "vtstorage"},
         ),
-        ("vtinsert.enabled=false", {"vtselect", "vtstorage"}),
+        ("vtinsert.enabled=false,cluster.secretName=own", {"vtselect", "vtstorage"}),
     ],
 )
 def test_helm_test_calls_each_component_that_it_can_reach(values, tested):

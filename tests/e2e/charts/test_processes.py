@@ -44,6 +44,7 @@ class Cluster:
         self.directory = directory
         self.storage, self.front = [], []
         (directory / "secret").write_text("of all nodes")
+        (directory / "token").write_text("the token of all queries")
 
     def ips(self, replicas):
         return [f"127.0.77.{n + 1}" for n in range(replicas)]
@@ -110,7 +111,9 @@ class Cluster:
             assert response.status == 200
 
     def found(self):
-        status, body = get(f"{self.select.base}/select/jaeger/api/traces?service=shop&limit=1000")
+        url = f"{self.select.base}/select/jaeger/api/traces?service=shop&limit=1000"
+        assert get(url)[0] == 401
+        status, body = get(urllib.request.Request(url, headers={"Authorization": "Bearer the token of all queries"}))
         assert status == 200, body[:1000]
         return len(json.loads(body)["data"])
 

@@ -70,7 +70,7 @@ def chart_with_released_values(chart, scratch):
 
 
 def install_without_secret_and_spreading(release):
-    release.helm("install", "--set", "vtselect.enabled=false")
+    release.helm("install", "--set", "vtselect.enabled=false,common.image.tag=0.1.0")
     del release.api.objects["StatefulSet", STORAGE]["spec"]["template"]["spec"]["topologySpreadConstraints"]
 
 
@@ -174,7 +174,7 @@ def test_spreading_stays_strict_if_pods_share_no_host(release):
 
 
 def test_the_secret_is_created_on_install_and_kept(release):
-    notes = release.helm("install")
+    release.helm("install")
     secret = release.api.get("Secret", SECRET)
     assert len(base64.b64decode(secret["data"]["secret"])) >= 32
     assert secret["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep"
@@ -187,7 +187,6 @@ def test_the_secret_is_created_on_install_and_kept(release):
         volumes = release.api.get(kind, name)["spec"]["template"]["spec"]["volumes"]
         assert {"name": "cluster-secret", "secret": {"secretName": SECRET}} in volumes
     assert "--cluster.secretOptional=true" not in release.flags()
-    assert "can read, write and delete" not in notes
     release.helm("upgrade", "--set", "vtselect.replicaCount=3")
     assert release.api.get("Secret", SECRET)["data"] == secret["data"]
 
@@ -199,10 +198,32 @@ def test_the_secret_is_created_in_a_new_namespace(release):
     assert release.api.get("Secret", SECRET)
 
 
-def test_a_partial_release_creates_no_secret(release):
-    release.helm("install", "--set", "vtselect.enabled=false")
+def test_a_partial_release_needs_the_secret_of_its_cluster(release):
+    done = release.try_helm("install", "traces", HELM / "vt-cluster", "--set", "vtselect.enabled=false")
+    assert "vtinsert, vtstorage would not start without a cluster secret" in done.stderr
+    release.helm("install", "--set", "vtselect.enabled=false", *OWN)
     assert not release.api.get("Secret", SECRET)
-    assert "--cluster.secretFile=/etc/vt/cluster/secret" not in release.flags()
+
+
+@pytest.mark.parametrize(
+    "chart, kind, component", [("vt-cluster", "Deployment", "vtselect"), ("vt-single", "StatefulSet", "server")]
+)
+def test_the_query_token_is_created_on_install_and_kept(release, chart, kind, component):
+    name = f"traces-{chart}-query"
+    notes = release.helm("install", chart=chart)
+    assert f"get secret {name} -o go-template='{{{{.data.token | base64decode}}}}'" in notes
+    secret = release.api.get("Secret", name)
+    assert len(base64.b64decode(secret["data"]["token"])) >= 32
+    assert secret["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep"
+    assert "--auth.queryTokenFile=/etc/vt/query-token/token" in release.flags(kind, f"traces-{chart}-{component}")
+    volumes = release.api.get(kind, f"traces-{chart}-{component}")["spec"]["template"]["spec"]["volumes"]
+    assert {"name": "query-token", "secret": {"secretName": name}} in volumes
+    release.helm("upgrade", chart=chart)
+    assert release.api.get("Secret", name)["data"] == secret["data"]
+
+    for values, flags in [("auth.anonymousQueries=true", ["--auth.anonymousQueries=true"]), (f"{component}.image.tag=0.7.0", [])]:
+        release.helm("upgrade", "--set", values, chart=chart)
+        assert [flag for flag in release.flags(kind, f"traces-{chart}-{component}") if flag.startswith("--auth.")] == flags
 
 
 def test_a_custom_secret_is_introduced_without_an_outage(release):
@@ -479,12 +500,13 @@ def test_the_notes_say_that_a_shorter_retention_needs_confirmation(release, char
 @pytest.mark.parametrize(
     "chart, values, warns",
     [
-        ("vt-single", "server.ingress.enabled=true,server.ingress.hosts[0].name=x", True),
+        ("vt-single", "server.ingress.enabled=true,server.ingress.hosts[0].name=x,auth.anonymousQueries=true", True),
+        ("vt-single", "server.ingress.enabled=true,server.ingress.hosts[0].name=x", False),
         ("vt-single", "server.ingress.enabled=true,server.ingress.hosts[0].name=x,auth.secretName=users", False),
         ("vt-cluster", "vtselect.ingress.enabled=true,vtselect.ingress.hosts[0].name=x", False),
         (
             "vt-cluster",
-            "vtselect.ingress.enabled=true,vtselect.ingress.hosts[0].name=x,vtselect.ingress.hosts[0].path[0]=/",
+            "vtinsert.ingress.enabled=true,vtinsert.ingress.hosts[0].name=x,vtinsert.ingress.hosts[0].path[0]=/",
             True,
         ),
     ],

@@ -14,7 +14,7 @@ import subprocess
 
 import pytest
 from kubernetes_api import Api
-from rendered import BINARIES, find, template
+from rendered import BINARIES, OWN_SECRETS, find, secret_job, template
 
 pytestmark = pytest.mark.binaries
 
@@ -217,7 +217,7 @@ def test_the_job_fails_if_the_problem_persists(cluster, reason):
         cluster.run(command)
 
 
-@pytest.mark.parametrize("pods_can_drain, more", [(True, []), (False, ["--set", "rbac.create=false"])])
+@pytest.mark.parametrize("pods_can_drain, more", [(True, []), (False, ["--set", f"rbac.create=false,{OWN_SECRETS}"])])
 def test_nodes_that_reject_admin_requests_are_drained_by_their_pods(cluster, pods_can_drain, more):
     """This happens without a cluster secret. It requires that pods can read their replica count."""
     cluster.members(4)
@@ -243,7 +243,7 @@ def test_a_list_of_any_length_needs_no_temporary_file(cluster):
 
 def make_secret():
     """Returns the command of the Job that creates the cluster secret."""
-    (job,) = [o for o in template("vt-cluster", None, "--no-hooks") if o["kind"] == "Job"]
+    job = secret_job(template("vt-cluster", None, "--no-hooks"), "cluster")
     container = job["spec"]["template"]["spec"]["containers"][0]
     return [*container["command"], *container["args"]]
 
@@ -278,14 +278,15 @@ def test_a_cluster_that_runs_without_a_secret_gets_one_without_an_outage(cluster
     assert secret_data(kubernetes)[variable["valueFrom"]["secretKeyRef"]["key"]] == "true"
 
 
-def test_the_tokens_of_the_archive_are_created_once(cluster, kubernetes):
-    (job,) = [o for o in template("vt-single", "federation.yaml") if o["kind"] == "Job"]
+@pytest.mark.parametrize("component, keys", [("archive", {"token", "live-token"}), ("query", {"token"})])
+def test_tokens_are_created_once(cluster, kubernetes, component, keys):
+    job = secret_job(template("vt-single", None, "--set", "archive.enabled=true"), component)
     container = job["spec"]["template"]["spec"]["containers"][0]
     tokens = []
     for _ in range(2):
         cluster.run([*container["command"], *container["args"]])
-        tokens.append(dict(kubernetes.objects["Secret", "traces-vt-single-archive"]["stringData"]))
-    assert tokens[0] == tokens[1] and tokens[0]["token"] != tokens[0]["live-token"]
+        tokens.append(dict(kubernetes.objects["Secret", f"traces-vt-single-{component}"]["stringData"]))
+    assert tokens[0] == tokens[1] and set(tokens[0]) == keys and len(set(tokens[0].values())) == len(keys)
 
 
 def test_a_new_cluster_requires_its_secret_from_the_start(cluster, kubernetes):

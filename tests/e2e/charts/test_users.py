@@ -63,6 +63,8 @@ OTHERS = {
     "vt-keycloak": {"secret": CLIENT_SECRET},
     "vt-archive": {"token": "ARCHIVE-ADMIN\n", "live-token": "LIVE\n"},
     "vt-operator": {"token": "ADMIN"},
+    "traces-vt-cluster-query": {"token": "the token of all queries"},
+    "traces-vt-single-query": {"token": "the token of all queries"},
     "traces-vt-cluster-cluster": {"secret": "of all nodes"},
 }
 

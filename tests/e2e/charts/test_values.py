@@ -302,7 +302,7 @@ def test_unsupported_security_settings_are_rejected(chart, value, remedy):
 
 
 def test_components_without_storage_nodes_are_rejected():
-    without = "vtstorage.enabled=false"
+    without = "vtstorage.enabled=false,cluster.secretName=own"
     error = render_error("vt-cluster", without, "vtselect.extraArgs.storageNode=s1:10491")
     assert "vtinsert.extraArgs.storageNode" in error and "vtselect" not in error, error
     for setting in ("vtinsert.extraArgs.storageNode=s1:10491", "vtinsert.env[0].name=VT_STORAGENODE", "fullnameOverride=shared"):
@@ -317,7 +317,7 @@ def test_a_name_too_long_for_pods_is_rejected(chart, component):
     assert f"set fullnameOverride to at most {len(longest)}" in render_error(chart, f"fullnameOverride={longest}x")
 
 
-AUTH = ["secretName", "operatorSecretName", "users", "providers", "grants", "publicUrl", "openMetrics"]
+AUTH = ["secretName", "queryTokenSecretName", "anonymousQueries", "operatorSecretName", "users", "providers", "grants", "publicUrl", "openMetrics"]
 
 
 @pytest.mark.parametrize(
@@ -383,3 +383,16 @@ def test_all_misspelled_values_are_reported_together():
 def test_values_of_a_parent_chart_are_accepted():
     """A dependency receives its parent's globals and the condition that enables it."""
     template("vt-cluster", None, "--set", "global.storageClass=x", "--set", "enabled=true", "--set", "tags.tracing=true")
+
+
+@pytest.mark.parametrize(
+    "values, message",
+    [
+        ("rbac.create=false,cluster.secretName=own", "queries need auth.queryTokenSecretName"),
+        ("rbac.create=false,auth.queryTokenSecretName=own", "set cluster.secretName"),
+        ("auth.anonymousQueries=true,auth.queryTokenSecretName=own", "no effect with auth.anonymousQueries"),
+        ("auth.anonymousQueries=true,auth.secretName=users,auth.operatorSecretName=admin", "no effect with users"),
+    ],
+)
+def test_missing_and_ineffective_credentials_are_rejected(values, message):
+    assert message in render_error("vt-cluster", values)
