@@ -249,7 +249,10 @@ impl ServerProcess {
         // With TLS, browsers verify the host name.
         let allowed_hosts = (!is_tls).then(|| self.allowed_hosts.clone());
         HttpApp::new(routes, prefix)
-            .with_auth(gate.with_allowed_hosts(allowed_hosts).with_name_binder(self.name_binder.clone()))
+            .with_auth(
+                gate.with_allowed_hosts(allowed_hosts)
+                    .with_name_binder(self.name_binder.clone()),
+            )
             .with_audit_log(self.audit.clone())
             .with_cors(self.cors.clone())
     }

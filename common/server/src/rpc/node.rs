@@ -18,8 +18,7 @@ use common_cluster::{
     ClusterId, ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice, NodeId,
     NodeOperation, NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItem,
     PullItemStream, RemoteWriteLease, ReplicaWrite, SessionRevocations, SpanPullRequest, StorageNode, StoreStats,
-    TrashStats,
-WriteStreamOptions,
+    TrashStats, WriteStreamOptions,
 };
 use common_macros::boxed_async;
 use common_model::date::Date;

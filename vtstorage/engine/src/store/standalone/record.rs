@@ -6,8 +6,7 @@ use crate::store::disk::rocks::RocksStore;
 use crate::store::disk::{families, keys};
 use common_cluster::{
     BackupOwner, BoundTenantNames, ClusterState, DownsamplingState, ErasureRegistry, FlagSetting, LossRegistry,
-SessionRevocations,
-    TenantOverrides, TieringState, TrashState,
+    SessionRevocations, TenantOverrides, TieringState, TrashState,
 };
 use common_model::date::Date;
 use rocksdb::WriteBatch;
