@@ -148,7 +148,7 @@ impl JsonMasker<'_> {
                 |found: regex::Match<'_>| found.start() < name.len() && found.end() > member.len() - raw.len();
             rules.search_rules(scope).find(|(_, rule)| match &rule.target {
                 MaskTarget::Pattern(pattern) => pattern.find(member).is_some_and(spans_key_and_value),
-                MaskTarget::WholeValue | MaskTarget::Builtin(_) => false,
+                MaskTarget::WholeValue | MaskTarget::Builtin(_) | MaskTarget::Credential => false,
             })
         };
         let Some((rule_index, rule)) = rules.whole_value_rule(scope).or_else(by_pattern) else {

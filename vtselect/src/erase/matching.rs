@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use common_model::erasure::{ErasureList, ErasureTarget, ListedSpan};
 use common_model::ids::TraceId;
 use common_model::span::dedup::SpanEnding;
-use common_model::span::{SpanKind, StatusCode};
+use common_model::span::{SpanKind, StatusCode as SpanStatusCode};
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
 use common_plan::contract::{CaveatReason, QueryError};
@@ -182,7 +182,7 @@ fn to_listed_span(span: &MatchedSpan) -> ListedSpan {
     };
     let ending = SpanEnding {
         duration: span.duration,
-        status: StatusCode(code(1)),
+        status: SpanStatusCode(code(1)),
     };
     ListedSpan::new(span.span_id, SpanKind(code(0)), span.start.0, span.duration, &span.name).with_ending(ending)
 }
@@ -216,7 +216,7 @@ fn parse_row(rows: &RowBlock, row: usize) -> Option<(TraceId, UnixNanos, ListedS
     let start = number("start_time_unix_nano").parse().ok()?;
     let id = field("span_id").parse().ok()?;
     let duration = number("duration").parse().ok()?;
-    let status = StatusCode(number("status_code").parse().ok()?);
+    let status = SpanStatusCode(number("status_code").parse().ok()?);
     let span = ListedSpan::new(id, SpanKind(kind), start, duration, field("name"));
     let span = span.with_ending(SpanEnding { duration, status });
     Some((field("trace_id").parse().ok()?, UnixNanos(start), span))

@@ -14,7 +14,7 @@ use axum::Router;
 use axum::extract::Request;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
-use axum::response::{IntoResponse as _, Response};
+use axum::response::Response;
 use common_base::error_code::ErrorCode;
 use common_base::rpc_status::{BodyFormat, RequestRejection};
 use std::convert::Infallible;

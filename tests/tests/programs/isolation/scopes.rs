@@ -3,10 +3,8 @@
 
 use super::probe::Probe;
 use super::users::{Headers, TestUsers, bearer, owner, reader, sender, with_other_tenant_headers};
-use super::{
-    HIDDEN_TENANT, OWN_TENANT, RouteMatcher, SocketCheck, client, corpus, for_all_prefixes, load_probes, routes,
-};
-use crate::routes::{ALL_SOCKETS, LOG_ROUTES, sockets};
+use super::{HIDDEN_TENANT, OWN_TENANT, RouteMatcher, SocketCheck, client, corpus, for_all_prefixes, load_probes};
+use crate::routes::{ALL_SOCKETS, LOG_ROUTES, expanded_routes, sockets};
 use tests::process::{Server, ServerOptions};
 use tonic::transport::Endpoint;
 
@@ -78,7 +76,7 @@ fn for_each_probe(server: &Server, visit: impl AsyncFn(&mut SocketCheck<'_>, &Pr
             failures: Vec::new(),
             running: Vec::new(),
         };
-        let matcher = RouteMatcher::new(&routes(socket));
+        let matcher = RouteMatcher::new(&expanded_routes(socket));
         for probe in probes.iter().flat_map(|probe| for_all_prefixes(probe, socket)) {
             if matcher.route_of(&probe.path).is_some() {
                 runtime.block_on(visit(&mut check, &probe));

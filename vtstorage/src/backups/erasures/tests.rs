@@ -397,7 +397,7 @@ async fn a_restore_applies_the_requests_in_the_configured_location() {
     original.erasure.withdraw(ErasureId(1)).await.unwrap();
     original.export().await;
     wait_until(|| original.backups.engine.erasure_step(ErasureId(1)).is_none()).await;
-    let again = message("shop", [spans(1, 1, 1), spans(3, 1, 1)].concat());
+    let again = message("shop", spans(1, 1, 1).chain(spans(3, 1, 1)));
     write(&original.backups.engine, again).await.unwrap();
     // No job writes into this snapshot, as if it were a copy.
     let snapshot = original.snapshot("sunday").await;

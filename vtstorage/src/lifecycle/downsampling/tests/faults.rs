@@ -1,7 +1,7 @@
 //! Tests of faults and concurrent operations during downsampling.
 
 use super::*;
-use crate::snapshots::{RestoreMode, SnapshotManager, StagedRestore, restore};
+use crate::snapshots::{RestoreMode, RestoredErasures, SnapshotManager, StagedRestore, restore};
 use common_cluster::{ClusterCommand, ErasureId, ErasureRequest};
 use common_cluster::{TieringJob, TieringTask, UploadAttempt};
 use common_model::erasure::{ErasureList, ErasureTarget, ListedSpan, sha256};
@@ -195,7 +195,8 @@ async fn backup_keeps_both_variants_after_the_store_deletes_one() {
 
     let backup = dir.path().join("snapshots/monday");
     let staged = StagedRestore::begin(other.path(), RestoreMode::Standalone).unwrap();
-    restore(staged.unwrap(), &backup).await.unwrap();
+    let no_erasures = async |_, _| Ok(RestoredErasures::default());
+    restore(staged.unwrap(), &backup, no_erasures).await.unwrap();
     let restored = open(other.path(), FailpointConfig::default());
     assert!(visible_spans(&restored.engine) == expected(&DUE_DAYS));
     restored.submit(DownsamplingRequest::Undo { day: DAY }).await.unwrap();
