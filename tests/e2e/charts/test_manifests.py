@@ -278,7 +278,9 @@ def test_generated_chart_files_are_up_to_date():
     subprocess.run([sys.executable, HELM / "generate.py", "--check"], check=True)
 
 
-@pytest.mark.parametrize("more", [[], ["--set", "vtstorage.terminationGracePeriodSeconds=5"], ["--set", f"rbac.create=false,{OWN_SECRETS}"]])
+@pytest.mark.parametrize(
+    "more", [[], ["--set", "vtstorage.terminationGracePeriodSeconds=5"], ["--set", f"rbac.create=false,{OWN_SECRETS}"]]
+)
 def test_the_grace_period_covers_the_pre_stop_hook(more):
     """Regardless of the values, because Kubernetes kills the pod when it expires."""
     pod = find(template("vt-cluster", None, *more), "StatefulSet", "vtstorage")["spec"]["template"]["spec"]

@@ -317,7 +317,17 @@ def test_a_name_too_long_for_pods_is_rejected(chart, component):
     assert f"set fullnameOverride to at most {len(longest)}" in render_error(chart, f"fullnameOverride={longest}x")
 
 
-AUTH = ["secretName", "queryTokenSecretName", "anonymousQueries", "operatorSecretName", "users", "providers", "grants", "publicUrl", "openMetrics"]
+AUTH = [
+    "secretName",
+    "queryTokenSecretName",
+    "anonymousQueries",
+    "operatorSecretName",
+    "users",
+    "providers",
+    "grants",
+    "publicUrl",
+    "openMetrics",
+]
 
 
 @pytest.mark.parametrize(

@@ -77,6 +77,25 @@ metadata:
   namespace: tracing
 automountServiceAccountToken: false
 ---
+# Source: vt-cluster/templates/extras.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: traces-vt-cluster-query-secret
+  namespace: tracing
+  labels:
+    app.kubernetes.io/component: query
+    app.kubernetes.io/instance: traces
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: vt-cluster
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
+  annotations:
+    argocd.argoproj.io/hook: PreSync
+    argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
+    argocd.argoproj.io/sync-wave: "-1"
+automountServiceAccountToken: false
+---
 # Source: vt-cluster/templates/secret.yaml
 apiVersion: v1
 kind: ServiceAccount
@@ -112,6 +131,27 @@ metadata:
     helm.sh/chart: vt-cluster-0.8.0
 data:
   bootstrapExpect: "3"
+---
+# Source: vt-cluster/templates/extras.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: traces-vt-cluster-query-secret
+  namespace: tracing
+  labels:
+    app.kubernetes.io/component: query
+    app.kubernetes.io/instance: traces
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: vt-cluster
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
+  annotations:
+    argocd.argoproj.io/hook: PreSync
+    argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
+    argocd.argoproj.io/sync-wave: "-1"
+rules:
+  # Kubernetes cannot restrict `create` to a name.
+  - {apiGroups: [""], resources: [secrets], verbs: [create]}
 ---
 # Source: vt-cluster/templates/secret.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -153,6 +193,27 @@ metadata:
 rules:
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [traces-vt-cluster-vtstorage], verbs: [get]}
   - {apiGroups: [""], resources: [namespaces], resourceNames: ["tracing"], verbs: [get]}
+---
+# Source: vt-cluster/templates/extras.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: traces-vt-cluster-query-secret
+  namespace: tracing
+  labels:
+    app.kubernetes.io/component: query
+    app.kubernetes.io/instance: traces
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: vt-cluster
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
+  annotations:
+    argocd.argoproj.io/hook: PreSync
+    argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
+    argocd.argoproj.io/sync-wave: "-1"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: traces-vt-cluster-query-secret}
+subjects:
+  - {kind: ServiceAccount, name: traces-vt-cluster-query-secret, namespace: tracing}
 ---
 # Source: vt-cluster/templates/secret.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -435,10 +496,14 @@ spec:
         - name: cluster-secret
           secret:
             secretName: traces-vt-cluster-cluster
+        - name: query-token
+          secret:
+            secretName: traces-vt-cluster-query
       containers:
         - name: vtselect
           command: ["/usr/local/bin/vtselect"]
           args:
+            - "--auth.queryTokenFile=/etc/vt/query-token/token"
             - "--cluster.secretFile=/etc/vt/cluster/secret"
             - "--http.shutdownDelay=15s"
             - "--httpListenAddr=:10471"
@@ -474,6 +539,9 @@ spec:
           volumeMounts:
             - mountPath: /etc/vt/cluster
               name: cluster-secret
+              readOnly: true
+            - mountPath: /etc/vt/query-token
+              name: query-token
               readOnly: true
           env:
             - name: VTCTL_ADDR
@@ -763,6 +831,115 @@ spec:
         accessModes:
           - ReadWriteOnce
         resources: {requests: {storage: 10Gi}}
+---
+# Source: vt-cluster/templates/extras.yaml
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: traces-vt-cluster-query-secret-6cdf9dd9
+  namespace: tracing
+  labels:
+    app.kubernetes.io/component: query
+    app.kubernetes.io/instance: traces
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: vt-cluster
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: vt-cluster-0.8.0
+  annotations:
+    argocd.argoproj.io/hook: PreSync
+    argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
+    argocd.argoproj.io/sync-wave: "-1"
+spec:
+  backoffLimit: 3
+  activeDeadlineSeconds: 300
+  # Nothing else deletes the Job after `kubectl apply`, which cannot update an existing Job.
+  ttlSecondsAfterFinished: 600
+  # The script exits with 3 if a retry would not help.
+  podFailurePolicy:
+    rules:
+      - action: FailJob
+        onExitCodes: {containerName: vtctl, operator: In, values: [3]}
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: hook
+        app.kubernetes.io/instance: traces
+        app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: vt-cluster
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: vt-cluster-0.8.0
+    spec:
+      restartPolicy: Never
+      serviceAccountName: traces-vt-cluster-query-secret
+      automountServiceAccountToken: true
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 1000
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
+        seccompProfile:
+          type: RuntimeDefault
+      # The hosts of these pods already have the image.
+      affinity:
+        podAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: "vt-cluster"
+                    app.kubernetes.io/instance: "traces"
+                    app.kubernetes.io/component: vtselect
+      containers:
+        - name: vtctl
+          command: ["/bin/bash", "-euo", "pipefail", "-c"]
+          args:
+            - |
+              # Creates a Secret with random tokens unless it exists, for Argo CD and `helm template … | kubectl apply`.
+              #
+              # $1 is the path of Secrets in the Kubernetes API, $2 the Secret's name, and $3 its metadata as JSON. $4 is the chart value that names
+              # a Secret of the user's. The other arguments are the keys of the tokens.
+              secrets=$1 name=$2 metadata=$3 value=$4
+              shift 4
+              access=/var/run/secrets/kubernetes.io/serviceaccount kubernetes=https://kubernetes.default.svc
+              api_flags=(--addr "$kubernetes" "--tlsCAFile=$access/ca.crt" "--bearerTokenFile=$access/token")
+              
+              data=''
+              for key in "$@"; do
+                data+="${data:+,}\"$key\":\"$(head -c 33 /dev/urandom | base64 -w 0)\""
+              done
+              secret="{\"apiVersion\":\"v1\",\"kind\":\"Secret\",\"metadata\":$metadata,\"stringData\":{$data}}"
+              if output=$(printf '%s' "$secret" | vtctl post "$secrets" "${api_flags[@]}" 2>&1); then
+                echo "Created the Secret $name."
+              elif [[ $output == "vtctl: $kubernetes: status 409: "* ]]; then
+                echo "The Secret $name already exists."
+              else
+                echo "Cannot create the Secret $name: $output. Create it yourself, and set $value to its name."
+                exit 1
+              fi
+              
+            - tokens.sh
+            - "/api/v1/namespaces/tracing/secrets"
+            - "traces-vt-cluster-query"
+            - "{\"annotations\":{\"argocd.argoproj.io/sync-options\":\"Prune=false\",\"helm.sh/resource-policy\":\"keep\",\"meta.helm.sh/release-name\":\"traces\",\"meta.helm.sh/release-namespace\":\"tracing\"},\"labels\":{\"app.kubernetes.io/managed-by\":\"Helm\"},\"name\":\"traces-vt-cluster-query\"}"
+            - "auth.queryTokenSecretName"
+            - "token"
+          image: vt/vt:0.8.0
+          imagePullPolicy: Never
+          # Shows the last output in `kubectl describe`.
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          # Must fit on a full host, because the upgrade may be what frees resources.
+          resources:
+            requests: {cpu: 0, memory: 0}
+            limits: {memory: 64Mi}
 ---
 # Source: vt-cluster/templates/secret.yaml
 apiVersion: batch/v1
