@@ -1,7 +1,7 @@
 //! Coalesces request parts with the same destination into one message. A message is sent when it is large enough, or
 //! at the end of the current round. A round ends for all tenants and nodes at once, so that the write stream to each
-//! node carries its messages in one batch. It lasts as long as requests keep arriving, up to a limit. It ends early once
-//! it has as many requests as were in progress since the last round, because each client then waits for its response.
+//! node carries its messages in one batch. It lasts as long as requests keep arriving, up to a limit. After a busy round,
+//! the next one ends once it has as many requests as were in progress, because each client then waits for its response.
 
 use super::config::ReplicationConfig;
 use super::peers::StoragePeers;
@@ -95,8 +95,16 @@ impl Drop for RequestInProgress<'_> {
 struct OpenBatches {
     by_key: HashMap<CoalesceKey, PartBatch>,
     round: Option<Round>,
-    /// The most requests that were in progress at once since the end of the last round.
-    expected_requests: usize,
+    /// The most requests that were in progress at once since the end of the last round. `None` unless that round was
+    /// busy: a few requests at a time may be a steady flow from many clients, which shares more by waiting.
+    expected_requests: Option<usize>,
+}
+
+impl OpenBatches {
+    fn is_round_full(&self) -> bool {
+        let counts = self.round.as_ref().zip(self.expected_requests);
+        counts.is_some_and(|(round, expected)| round.requests >= expected)
+    }
 }
 
 /// The requests that have parts waiting.
@@ -158,10 +166,11 @@ impl WriteCoalescer {
             requests,
             last_arrival: now,
         });
-        open.expected_requests = open.expected_requests.max(self.requests_in_progress());
+        let in_progress = self.requests_in_progress();
+        open.expected_requests = open.expected_requests.map(|expected| expected.max(in_progress));
         if requests == 1 {
             tokio::spawn(self.clone().run_round(now));
-        } else if requests >= open.expected_requests {
+        } else if open.is_round_full() {
             self.round_filled.notify_one();
         }
     }
@@ -177,7 +186,7 @@ impl WriteCoalescer {
             let _ = tokio::time::timeout_at(time.min(deadline), self.round_filled.notified()).await;
         }
         let next = OpenBatches {
-            expected_requests: self.requests_in_progress(),
+            expected_requests: Some(self.requests_in_progress()).filter(|count| *count >= BUSY_ROUND_REQUESTS),
             ..OpenBatches::default()
         };
         let ended = std::mem::replace(&mut *self.open_batches.lock(), next);
@@ -193,10 +202,7 @@ impl WriteCoalescer {
     /// Returns the time until which further requests are likely to join the round, or `None` if that has passed.
     fn expects_requests_until(&self) -> Option<Instant> {
         let open = self.open_batches.lock();
-        let round = open.round.as_ref()?;
-        if round.requests >= open.expected_requests {
-            return None;
-        }
+        let round = open.round.as_ref().filter(|_| !open.is_round_full())?;
         let now = Instant::now();
         let quiet_at = round.last_arrival + self.delay;
         if now < quiet_at {

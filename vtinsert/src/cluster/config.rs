@@ -23,8 +23,7 @@ pub struct ReplicationConfig {
     /// nodes are in sync than --replicationFactor requires
     #[arg(long = "write.minReplicas", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..), value_name = "N")]
     pub write_min_copies: u8,
-    /// How long the spans of a request wait to be batched with other requests' spans for the same storage nodes, if
-    /// other requests are expected
+    /// How long the spans of a request wait to be batched with other requests' spans for the same storage nodes
     #[arg(long = "insert.coalesceDuration", default_value_t = DEFAULT_COALESCE_DURATION, value_name = "PERIOD")]
     pub insert_coalesce_duration: Period,
     /// The wait of --insert.coalesceDuration is extended up to this time while further requests keep arriving

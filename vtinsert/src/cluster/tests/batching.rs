@@ -41,6 +41,22 @@ async fn wait_does_not_grow_for_a_lone_request() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn wait_ends_when_all_clients_of_a_busy_round_are_back() {
+    let cluster = MemoryCluster::new(1, 1);
+    let sink = sink(&cluster);
+    let mut seeds = 0..;
+    let mut waits = Vec::new();
+    for clients in [10, 10, 9, 9, 1, 1] {
+        let started = Instant::now();
+        let writes = seeds.by_ref().take(clients).map(|seed| sink.write(batch(seed, 1)));
+        assert!(join_all(writes).await.iter().all(Result::is_ok));
+        waits.push(started.elapsed() >= Duration::from_millis(5));
+    }
+    assert_eq!(waits, [true, false, true, false, true, true]);
+    assert_eq!(cluster.calls(CallKind::Write), 6);
+}
+
+#[tokio::test(start_paused = true)]
 async fn detached_events_share_no_message_with_other_requests() {
     let cluster = MemoryCluster::new(1, 1);
     let sink = sink(&cluster);

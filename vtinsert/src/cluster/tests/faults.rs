@@ -59,24 +59,6 @@ async fn concurrent_requests_are_coalesced() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_round_waits_only_for_clients_that_may_still_send() {
-    let cluster = MemoryCluster::new(3, 1);
-    let sink = sink(&cluster);
-    let mut seeds = 0..;
-    let mut time_clients = async |clients| {
-        let started = Instant::now();
-        let writes = seeds.by_ref().take(clients).map(|seed| sink.write(batch(seed, 20)));
-        futures::future::try_join_all(writes).await.unwrap();
-        started.elapsed()
-    };
-    let delay = ReplicationConfig::default().insert_coalesce_duration.as_duration();
-    assert!(time_clients(10).await < delay);
-    assert!(time_clients(10).await < delay);
-    assert!(time_clients(1).await >= delay);
-    assert!(time_clients(1).await < delay);
-}
-
-#[tokio::test(start_paused = true)]
 async fn large_requests_are_split_into_several_messages() {
     let cluster = MemoryCluster::new(3, 2);
     // The request has 20 MiB, and the mock nodes assert that each message is below 3 MiB.
