@@ -238,7 +238,8 @@ fn copying_needs_the_permission_and_is_audited() {
     let expected = [
         json!(["refused", "failure", "reader", TRACE]),
         json!(["refused", "failure", "reader", TRACE]),
-        json!(["refused", "failure", "editor", TRACE]),
+        // A cross-site request is rejected before its credentials are read.
+        json!(["refused", "failure", null, null]),
         json!(["archive", "success", "editor", TRACE]),
         json!(["archive", "failure", "editor", OTHER_TRACE]),
     ];

@@ -2,11 +2,13 @@
 //! from another origin. The processes list their routes themselves, so a new route cannot escape. It must require the
 //! admin permission, unless [`REQUIRED_ACCESS`] says otherwise.
 
+use crate::path_flag;
 use crate::routes::{ALL_SOCKETS, LOG_ROUTES, ServedSocket, expanded_routes, sockets};
-use crate::users_file::{UsersFile, password_user, sign_in, sign_out, token_user};
+use crate::users_file::{UsersFile, password_user, sign_in, sign_in_with, sign_out, token_user};
 use axum::body::{Body, to_bytes};
 use axum::http::{HeaderMap, Request};
 use std::collections::BTreeSet;
+use std::fs;
 use tests::process::{Server, ServerBinary, ServerOptions, TEST_TIMEOUT};
 use tests::wait::{ensure, eventually};
 use tokio::runtime::Runtime;
@@ -23,10 +25,12 @@ const PERMISSIONS: [&str; 7] = [
     "federate",
 ];
 /// The token of the user who has all permissions.
-const ROOT: (&str, &str) = ("authorization", "Bearer root");
-const OTHER_ORIGIN: (&str, &str) = ("origin", "https://page.example");
+const ROOT: Header<'static> = ("authorization", "Bearer root");
+const OTHER_ORIGIN: Header<'static> = ("origin", "https://page.example");
 /// On a busy machine, the walk outlasts the default age of a connection.
 const KEEP_CONNECTIONS: &str = "--http.connTimeout=0";
+
+type Header<'a> = (&'a str, &'a str);
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum RequiredAccess {
@@ -47,7 +51,7 @@ const REQUIRED_ACCESS: &[(RequiredAccess, &str)] = &[
     (ClusterSecret, "/vt.v1."),
     (
         Permission("insert"),
-        "/insert/ /v1/ /v1development/ /opentelemetry.proto.collector.",
+        "/insert/ /v1/ /v1development/ /opentelemetry.proto.",
     ),
     (Permission("select"), "/select/ /jaeger /api/ /tempopb."),
     (Permission("metrics"), "/metrics"),
@@ -89,15 +93,19 @@ fn lasting_users() -> String {
 }
 
 /// Returns the routes of a socket, including those of the OpenAPI description.
-fn all_routes(server: &Server, socket: &ServedSocket) -> BTreeSet<String> {
+fn all_routes(server: &Server, socket: &ServedSocket, root: Header<'_>) -> BTreeSet<String> {
     let mut routes = expanded_routes(socket);
     assert!(
         routes.contains("/health"),
         "the routes of {} are not logged",
         socket.name
     );
+    // Every router logs the root path, as its fallback. Only OTLP and the receivers that accept any path serve it.
+    if !routes.contains("/v1/traces") && !routes.contains("/{*path}") {
+        routes.remove("/");
+    }
     if socket.name == "http" {
-        let document = server.with_headers(&[ROOT]).get_json("/openapi.json");
+        let document = server.with_headers(&[root]).get_json("/openapi.json");
         routes.extend(document["paths"].as_object().unwrap().keys().cloned());
     }
     routes
@@ -113,6 +121,9 @@ struct RouteClient<'a> {
     channel: &'a Channel,
     socket: &'a ServedSocket,
     route: &'a str,
+    /// Credentials that every route accepts, except those between nodes.
+    root: Header<'a>,
+    failures: &'a mut Vec<String>,
 }
 
 impl RouteClient<'_> {
@@ -151,20 +162,20 @@ impl RouteClient<'_> {
     }
 
     /// `rejection` is `None` if the request must be admitted.
-    fn expect(&self, method: &str, headers: &[(&str, &str)], rejection: Option<u16>) {
+    fn expect(&mut self, method: &str, headers: &[Header<'_>], rejection: Option<u16>) {
         let (status, _) = self.send(method, headers);
-        let found = Some(status).filter(|status| [401, 403].contains(status));
-        assert_eq!(
-            found, rejection,
-            "{method} {} on {} with {headers:?}",
-            self.route, self.socket.name
-        );
+        if Some(status).filter(|status| [401, 403].contains(status)) != rejection {
+            self.failures.push(format!(
+                "{method} {} on {} with {headers:?}: status {status}, expected rejection {rejection:?}",
+                self.route, self.socket.name
+            ));
+        }
     }
 
     /// Returns the methods that the route serves.
     fn methods(&self) -> Vec<String> {
         // No route supports `TRACE`, so nothing is executed and the response lists the methods.
-        let (_, headers) = self.send("TRACE", &[ROOT]);
+        let (_, headers) = self.send("TRACE", &[self.root]);
         let allowed = headers.get("allow").map_or("POST", |value| value.to_str().unwrap());
         let methods = allowed.split(',').map(|method| method.trim().to_owned());
         // The root path redirects everybody to the web UI.
@@ -173,78 +184,96 @@ impl RouteClient<'_> {
             .collect()
     }
 
-    fn check(&self, ended_credentials: &[(&str, &str)]) {
-        let access = required_access(self.socket, self.route);
+    /// Checks all methods from other sites and, unless the route is open, without valid credentials.
+    fn check_rejections(&mut self, is_open: bool, ended_credentials: &[Header<'_>]) {
+        let root = self.root;
+        let is_query = required_access(self.socket, self.route) == Permission("select");
         for method in self.methods() {
-            // Any origin may query with its own credentials, so this is a page that uses those of the browser.
-            let embedding_page = [ROOT, ("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "no-cors")];
+            let embedding_page = [root, ("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "no-cors")];
             self.expect(&method, &embedding_page, Some(403));
-            if method != "GET" && access != Permission("select") {
-                self.expect(&method, &[ROOT, OTHER_ORIGIN], Some(403));
+            // With users, any origin may query with its own credentials.
+            if method != "GET" && !is_query {
+                self.expect(&method, &[root, OTHER_ORIGIN], Some(403));
             }
-            if access != Public {
+            if !is_open {
                 self.expect(&method, &[], Some(401));
                 for credentials in ended_credentials {
                     self.expect(&method, &[*credentials], Some(401));
                 }
             }
         }
-        let expect_for = |user: &str, rejection| {
-            self.expect("TRACE", &[("authorization", &format!("Bearer {user}"))], rejection);
-        };
-        match access {
-            Public => self.expect("TRACE", &[], None),
-            AnyUser => expect_for("only-metrics", None),
-            ClusterSecret => expect_for("root", Some(401)),
-            Permission(permission) => {
-                expect_for(&format!("only-{permission}"), None);
-                expect_for(&format!("without-{permission}"), Some(403));
-            }
+        if is_open {
+            self.expect("TRACE", &[], None);
         }
+    }
+
+    fn expect_for_token(&mut self, token: &str, rejection: Option<u16>) {
+        self.expect("TRACE", &[("authorization", &format!("Bearer {token}"))], rejection);
     }
 }
 
-/// Ends a session at the first server and removes a user, and then walks all servers.
-fn walk(users: &UsersFile, lasting_users: &str, servers: &[&Server]) {
-    let cookie = sign_in(servers[0], "ann");
-    let ended_credentials = [("cookie", cookie.as_str()), ("authorization", "Bearer removed")];
-    let wait_for_status = |expected: u16| {
-        for (server, credentials) in servers
-            .iter()
-            .flat_map(|server| ended_credentials.map(|header| (server, header)))
-        {
-            eventually(|| {
-                let response = server.with_headers(&[credentials]).get("/-/ready");
-                ensure(response.0 == expected, format!("{credentials:?}: {response:?}"))
-            });
-        }
-    };
-    wait_for_status(200);
-    sign_out(servers[0], &cookie);
-    users.replace(lasting_users, servers);
-    wait_for_status(401);
-
+/// Calls `check` for every route of the servers, and reports all failures together.
+fn walk(servers: &[&Server], root: Header<'_>, check: impl Fn(&mut RouteClient<'_>, RequiredAccess)) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .unwrap();
+    let mut failures = Vec::new();
     for server in servers {
         let sockets = sockets(server);
         assert!(!sockets.is_empty(), "the server has not logged its routes");
         for socket in &sockets {
             let endpoint = Endpoint::from_shared(format!("http://{}", socket.addr)).unwrap();
             let channel = runtime.block_on(endpoint.connect()).unwrap();
-            for route in all_routes(server, socket) {
-                let client = RouteClient {
+            for route in all_routes(server, socket, root) {
+                let mut client = RouteClient {
                     runtime: &runtime,
                     channel: &channel,
                     socket,
                     route: &route,
+                    root,
+                    failures: &mut failures,
                 };
-                client.check(&ended_credentials);
+                check(&mut client, required_access(socket, &route));
             }
         }
     }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+/// Waits until all servers answer `path` with this status for each of the credentials.
+fn wait_for_status(servers: &[&Server], path: &str, credentials: &[Header<'_>], expected: u16) {
+    for server in servers {
+        for header in credentials {
+            eventually(|| {
+                let response = server.with_headers(&[*header]).get(path);
+                ensure(response.0 == expected, format!("{header:?}: {response:?}"))
+            });
+        }
+    }
+}
+
+/// Ends a session at the first server and removes a user, and then walks all servers.
+fn walk_with_users(users: &UsersFile, lasting_users: &str, servers: &[&Server]) {
+    let cookie = sign_in(servers[0], "ann");
+    let ended_credentials = [("cookie", cookie.as_str()), ("authorization", "Bearer removed")];
+    wait_for_status(servers, "/-/ready", &ended_credentials, 200);
+    sign_out(servers[0], &cookie);
+    users.replace(lasting_users, servers);
+    wait_for_status(servers, "/-/ready", &ended_credentials, 401);
+
+    walk(servers, ROOT, |client, access| {
+        client.check_rejections(access == Public, &ended_credentials);
+        match access {
+            Public => {}
+            AnyUser => client.expect_for_token("only-metrics", None),
+            ClusterSecret => client.expect_for_token("root", Some(401)),
+            Permission(permission) => {
+                client.expect_for_token(&format!("only-{permission}"), None);
+                client.expect_for_token(&format!("without-{permission}"), Some(403));
+            }
+        }
+    });
 }
 
 fn single_node() -> ServerOptions {
@@ -258,7 +287,7 @@ fn every_route_of_a_single_node_is_protected() {
     let users = UsersFile::new(&(token_user("removed", &PERMISSIONS) + &lasting_users));
     let server = single_node().flag(users.flag()).start();
     assert!(sockets(&server).len() > ALL_SOCKETS.len() + 1);
-    walk(&users, &lasting_users, &[&server]);
+    walk_with_users(&users, &lasting_users, &[&server]);
 }
 
 #[test]
@@ -274,7 +303,34 @@ fn every_route_of_a_cluster_is_protected() {
         let options = node(binary).flag(format!("--storageNode={}", storage.http_addr()));
         options.flag(KEEP_CONNECTIONS).start()
     });
-    walk(&users, &lasting_users, &[&select, &insert, &storage]);
+    walk_with_users(&users, &lasting_users, &[&select, &insert, &storage]);
+}
+
+#[test]
+fn with_a_query_token_only_ingestion_and_monitoring_are_open() {
+    const TOKEN: &str = "the-current-query-token";
+    const OLD_TOKEN: &str = "the-previous-query-token";
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("query.token");
+    fs::write(&file, format!("{TOKEN}\n{OLD_TOKEN}\n")).unwrap();
+    let server = single_node().flag(path_flag("auth.queryTokenFile", &file)).start();
+    let cookie = sign_in_with(&server, "", TOKEN);
+    let old_bearer = format!("Bearer {OLD_TOKEN}");
+    let ended_credentials = [("cookie", cookie.as_str()), ("authorization", old_bearer.as_str())];
+    wait_for_status(&[&server], "/select/ui/about", &ended_credentials, 200);
+    sign_out(&server, &cookie);
+    fs::write(&file, TOKEN).unwrap();
+    wait_for_status(&[&server], "/select/ui/about", &ended_credentials, 401);
+
+    let admin = server.admin_authorization().unwrap();
+    walk(&[&server], ("authorization", &admin), |client, access| {
+        let is_open = matches!(access, Public | AnyUser | Permission("insert" | "metrics"));
+        client.check_rejections(is_open, &ended_credentials);
+        if access == Permission("select") {
+            client.expect_for_token(TOKEN, None);
+            client.expect("GET", &[("authorization", &admin), OTHER_ORIGIN], Some(403));
+        }
+    });
 }
 
 #[test]
@@ -285,7 +341,7 @@ fn without_users_no_route_serves_another_site() {
         .build()
         .new_agent();
     for socket in sockets(&server) {
-        for route in all_routes(&server, &socket) {
+        for route in all_routes(&server, &socket, ROOT) {
             // In the second case, the page's own name resolves to the server.
             for (host, expected) in [("localhost", 403), ("page.example", 421)] {
                 let request = agent.post(format!("http://{}{}", socket.addr, path_of(&route)));

@@ -23,7 +23,11 @@ pub(crate) fn token_user(name: &str, permissions: &[&str]) -> String {
 
 /// Returns the cookie of a new session.
 pub(crate) fn sign_in(server: &Server, name: &str) -> String {
-    let form = [("name", name), ("password", PASSWORD)];
+    sign_in_with(server, name, PASSWORD)
+}
+
+pub(crate) fn sign_in_with(server: &Server, name: &str, password: &str) -> String {
+    let form = [("name", name), ("password", password)];
     let response = ureq::post(server.url(SESSION_PATH)).send_form(form).unwrap();
     let set_cookie = response.headers()["set-cookie"].to_str().unwrap();
     set_cookie.split(';').next().unwrap().to_owned()
