@@ -116,7 +116,7 @@ impl CredentialCarrier {
                 continue;
             }
             let name = trailing_name(before);
-            let Some(meaning) = SecretName::parse(name) else {
+            let Some(meaning) = parameter_meaning(name, split(bytes, offset + 1).1) else {
                 continue;
             };
             let preceding = split(before, before.len() - name.len()).0;
@@ -189,6 +189,17 @@ fn may_name_credential(name: &[u8]) -> bool {
         tail.as_ref(),
         Some(b"ord" | b"swd" | b"pwd" | b"ret" | b"ken" | b"key" | b"ure" | b"sig")
     )
+}
+
+/// Classifies a parameter whose value starts `rest`. Google's APIs call their key just `key`, so its prefix decides.
+fn parameter_meaning(name: &[u8], rest: &[u8]) -> Option<SecretName> {
+    if name == b"key" && rest.starts_with(b"AIza") {
+        return Some(SecretName {
+            kind: SecretKind::Key,
+            is_ambiguous: false,
+        });
+    }
+    SecretName::parse(name)
 }
 
 fn is_credential_parameter(name: &[u8], meaning: SecretName, value: &[u8]) -> bool {

@@ -58,6 +58,7 @@ const CASES: &[(&str, &str)] = &[
         "/a?key=a1b2c3d4&sort_key=a1b2c3d4&keyword=a1b2c3d4&has_password=1&pwd=/tmp",
     ),
     ("url.full", "/a?signature=required&sig=REDACTED&access_token="),
+    ("url.query", "key=«AIzaSyA-0123456789»&alt=sse"),
     ("url.full", "ssh://git@example.com/a.git"),
     ("db.connection_string", "postgres://app:«secret»@db:5432/shop"),
     ("db.connection_string", "Server=db;Password=«a b&c#d»;User Id=app"),
