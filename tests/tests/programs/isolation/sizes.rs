@@ -1,7 +1,7 @@
 //! Tenants share blocks, so the exact size of a tenant's spans depends on the values of the others.
 
 use super::users::{Headers, TestUsers, bearer, owner, reader, sender};
-use super::{OWN_TENANT, client, corpus};
+use super::{OWN_TENANT, client, corpus, eventually};
 use tests::process::ServerOptions;
 
 #[test]
@@ -25,7 +25,11 @@ fn only_users_of_all_tenants_get_exact_sizes() {
         "{restricted:?}"
     );
     assert!(!sizes(bearer("auditor")).iter().all(is_rounded));
-    let ingested = r#"vt_bytes_ingested_total{type="opentelemetry_traces_otlphttp_json"}"#;
-    let ingested = server.metric(ingested).unwrap() as u64;
-    assert!(ingested > 0 && is_rounded(&ingested), "{ingested}");
+    let stored = || server.metric(r#"vt_data_size_bytes{type="storage"}"#).unwrap_or(0.0) as u64;
+    eventually(|| {
+        (stored() > 0)
+            .then_some(())
+            .ok_or_else(|| "the gauge is still 0".to_owned())
+    });
+    assert!(is_rounded(&stored()), "{}", stored());
 }
