@@ -61,9 +61,21 @@ fn the_first_name_that_sends_spans_keeps_the_tenant() {
 
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("tenants.toml");
-    std::fs::write(&file, "[[tenant]]\nid = '0:0'\nnames = ['payroll', 'shop']").unwrap();
+    let reassigned = "tenant = [{ id = '0:0', names = ['shop'] }, { id = '2:0', names = ['payroll'] }]";
+    std::fs::write(&file, reassigned).unwrap();
     server.kill();
     server.start_again_with_flag(path_flag("tenant.config", &file));
+    for names in ["shop", "payroll|shop"] {
+        let (status, message) = server.with_headers(&[("X-Scope-OrgID", names)]).get(SERVICES);
+        assert!(status == 400 && message.contains("another id"), "{status} {message}");
+    }
+    assert_eq!(send(&server.with_headers(&[SHOP]), "of-shop").0, 503);
+    assert_eq!(send(&server.with_headers(&[PAYROLL]), "of-payroll").0, 200);
+    assert_eq!(server.get(SERVICES).0, 200);
+
+    std::fs::write(&file, "[[tenant]]\nid = '0:0'\nnames = ['payroll', 'shop']").unwrap();
+    server.kill();
+    server.start_again();
     assert!(server.with_headers(&[SHOP]).get(SERVICES).1.contains("of-payroll"));
 }
 

@@ -232,7 +232,8 @@ impl AuthGate {
         let limited_user = user.as_deref().filter(|user| user.is_limited_by_grants());
         let mut scope = self.authorize(requirement, uri, headers, limited_user, audit)?;
         if let Some(binder) = &self.name_binder {
-            scope.check_name(requirement, headers, binder).await?;
+            let known = self.tenants.as_ref().map(HotReloaded::load_full);
+            scope.check_name(requirement, headers, known.as_deref(), binder).await?;
         }
         Ok(AdmittedRequest { scope, user })
     }

@@ -4,8 +4,8 @@ use super::MCP_TEMPO_PATH;
 use super::permissions::{AccessRequirement, Permission};
 use super::rejection::AuthRejection;
 use crate::tenancy::{
-    AmbiguousName, IgnoredTenantName, MemberSelection, QueryScope, ScopeError, TenantList, TenantNameBinder,
-    TenantNameClaim, TenantRegistry, parse_tenant_list, tenant_from_headers, tenant_name,
+    AmbiguousName, IgnoredTenantName, MemberSelection, NameBindingError, QueryScope, ScopeError, TenantList,
+    TenantNameBinder, TenantNameClaim, TenantRegistry, parse_tenant_list, tenant_from_headers, tenant_name,
 };
 use axum::http::{Extensions, HeaderMap, Uri};
 use common_model::ids::TenantId;
@@ -55,8 +55,25 @@ impl RequestedScope {
         &mut self,
         requirement: AccessRequirement,
         headers: &HeaderMap,
+        known: Option<&TenantRegistry>,
         binder: &Arc<TenantNameBinder>,
     ) -> Result<(), AuthRejection> {
+        let is_sender = requirement == AccessRequirement::Permission(Permission::Insert);
+        // Exporters drop their spans on 400. On 503 they keep them, while the operator corrects the tenants file.
+        let reject = |error: NameBindingError| {
+            if is_sender {
+                AuthRejection::Busy(error.to_string())
+            } else {
+                AuthRejection::invalid(error)
+            }
+        };
+        if let Some(file) = known
+            && tenant_name(headers) != Ok(None)
+        {
+            for tenant in &self.tenants {
+                binder.check_file(*tenant, file).map_err(reject)?;
+            }
+        }
         let Some(name) = &self.unresolved_name else {
             return Ok(());
         };
@@ -65,12 +82,10 @@ impl RequestedScope {
             Some(tenant) => *tenant,
             None => tenant_from_headers(headers).map_err(AuthRejection::invalid)?,
         };
-        if requirement == AccessRequirement::Permission(Permission::Insert) {
-            // Exporters drop their spans on 400. On 503 they keep them, while the operator writes a tenants file.
-            let claim = binder.check_sender(tenant, name);
-            self.name_claim = claim.map_err(|error| AuthRejection::Busy(error.to_string()))?;
+        if is_sender {
+            self.name_claim = binder.check_sender(tenant, name).map_err(reject)?;
         } else {
-            self.is_name_ignored = !binder.check_query(tenant, name).await.map_err(AuthRejection::invalid)?;
+            self.is_name_ignored = !binder.check_query(tenant, name).await.map_err(reject)?;
         }
         Ok(())
     }

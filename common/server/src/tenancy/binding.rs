@@ -1,7 +1,10 @@
 //! Keeps tenant names apart where no tenants file defines them. Such a name does not select a tenant: the request gets
 //! the one that it would get without a name. So the first name that writes to a tenant is bound to it, and the tenant
 //! refuses all other names from then on. Only stored spans bind a name, so a mistyped query locks nobody out.
+//!
+//! The spans stay when a file is added, so the file cannot give that tenant to other names without the bound one.
 
+use super::TenantRegistry;
 use common_base::telemetry::LogThrottle;
 use common_cluster::MAX_BOUND_NAMES;
 use common_macros::boxed_async;
@@ -27,10 +30,15 @@ pub trait TenantNameStore: Send + Sync + 'static {
 #[derive(Debug, thiserror::Error)]
 pub enum NameBindingError {
     #[error(
-        "tenant {0} has the spans of another tenant name (X-Scope-OrgID or x-tenant): correct the name, or give each \
-         name its tenant in --tenant.config"
+        "tenant {0} has the spans of another tenant name (X-Scope-OrgID or x-tenant): correct the name, or write a \
+         --tenant.config in which that first name keeps {0}, and this one has another id. The server's log has both names"
     )]
     OtherName(TenantId),
+    #[error(
+        "--tenant.config gives this name the tenant {0}, which has the spans of another name: give this name another \
+         id, or list both names under {0} to share the spans. The server's log has the other name"
+    )]
+    Reassigned(TenantId),
     #[error(
         "without --tenant.config, at most {MAX_BOUND_NAMES} tenants can receive spans with a tenant name: remove the \
          header X-Scope-OrgID or x-tenant"
@@ -79,6 +87,23 @@ impl TenantNameBinder {
         }
     }
 
+    /// Checks a tenant that a request has selected by a name in the tenants file.
+    pub(crate) fn check_file(&self, tenant: TenantId, file: &TenantRegistry) -> Result<(), NameBindingError> {
+        let Some(bound) = self.store.cached_name(tenant) else {
+            return Ok(());
+        };
+        if file.by_name(&bound) == Some(tenant) {
+            return Ok(());
+        }
+        if self.refusals.should_log(tenant) {
+            tracing::warn!(
+                %tenant, ?bound,
+                "refusing the names that --tenant.config gives this tenant: they lack the one whose spans it has"
+            );
+        }
+        Err(NameBindingError::Reassigned(tenant))
+    }
+
     fn compare(&self, tenant: TenantId, name: &str, bound: &str) -> Result<(), NameBindingError> {
         if name == bound {
             return Ok(());
@@ -86,7 +111,7 @@ impl TenantNameBinder {
         if self.refusals.should_log(tenant) {
             tracing::warn!(
                 %tenant, ?bound, refused = ?name,
-                "refusing a second name for one tenant: give each name its tenant in --tenant.config"
+                "refusing a second name for one tenant: in --tenant.config, keep this id for the bound name"
             );
         }
         Err(NameBindingError::OtherName(tenant))
