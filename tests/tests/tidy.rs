@@ -117,7 +117,11 @@ fn dependencies_are_allowed_and_used() {
         for dependency in package["dependencies"].as_array().expect("dependencies") {
             let used = as_str(&dependency["name"]);
             let is_allowed = is_allowed_dependency(name, dependency);
-            let naming = regex(&format!(r"\b{}(::|;| as )", used.replace('-', "_")));
+            let library = match used {
+                "rustls-webpki" => "webpki".to_owned(),
+                _ => used.replace('-', "_"),
+            };
+            let naming = regex(&format!(r"\b{library}(::|;| as )"));
             let is_needed =
                 name == FEATURES_PACKAGE || contains_word(GENERATED_CODE_CRATES, used) || naming.is_match(&code);
             violations.extend((!is_allowed).then(|| format!("{name} must not use {used}")));
