@@ -159,6 +159,7 @@ fn a_named_token_applies_on_loopback_and_a_new_one_ends_its_sessions() {
     let file = dir.path().join("token");
     let options = ServerOptions::default().flag(path_flag("auth.queryTokenFile", &file));
     let server = options.clone().start();
+    server.wait_for_log("generated a new query token");
     assert_eq!(token_file(&server), file);
     let old = read_token(&file);
     let browser = server.with_headers(&[("Cookie", &sign_in(&server, &old).unwrap())]);
@@ -167,7 +168,10 @@ fn a_named_token_applies_on_loopback_and_a_new_one_ends_its_sessions() {
     let new = "a new and long token";
     fs::write(&file, new).unwrap();
     eventually(|| with_token(&server, new).get_ok(QUERY));
-    assert_eq!(with_token(&server, &old).get(QUERY).0, 401);
+    for (authorization, problem) in [(format!("Bearer {old}"), "the token is wrong"), (old, "Bearer TOKEN")] {
+        let (status, message) = server.with_headers(&[("Authorization", &authorization)]).get(QUERY);
+        assert!(status == 401 && message.contains(problem), "{message}");
+    }
     assert_eq!(browser.get(QUERY).0, 401);
 
     for weak in ["", "hunter2"] {

@@ -20,7 +20,7 @@ use std::sync::Arc;
 pub enum LoginError {
     #[error("wrong username or password")]
     InvalidCredentials,
-    #[error("this is not the query token")]
+    #[error("this is not the query token (expected in the form field `password`)")]
     InvalidQueryToken,
     #[error("too many password checks are in progress: try again")]
     TooManyChecks,

@@ -4,7 +4,7 @@
 use super::admin_guard::{AdminRequestGuard, TOKEN_FILE_CHECK_INTERVAL, is_handshake, write_token_file};
 use super::challenge;
 use super::cluster_secrets::ClusterSecrets;
-use super::credentials::ClientCredentials;
+use super::credentials::{ClientCredentials, parse_credentials};
 use super::providers::IdentityProviders;
 use super::rejection::AuthRejection;
 use super::user::token_digest;
@@ -69,7 +69,7 @@ pub enum QueryTokenError {
 pub(super) struct QueryTokens {
     /// Session keys are derived from these as from cluster secrets, so a session ends with its token.
     pub(super) accepted: ClusterSecrets,
-    /// The admin token is accepted in place of a query token, so that `vtctl` needs no flag on a node's host.
+    /// The admin token is accepted in place of a query token, so that `vtctl` needs no credentials on a node's host.
     pub(super) admin_guard: Arc<AdminRequestGuard>,
     file: PathBuf,
 }
@@ -136,8 +136,15 @@ impl QueryTokens {
 
     /// Returns the response to a request without a valid token.
     pub(super) fn rejection(&self, request: &Request, providers: &IdentityProviders) -> Response {
+        let problem = match parse_credentials(request.headers()) {
+            ClientCredentials::Missing => "",
+            ClientCredentials::Malformed => "the Authorization header must have the form `Bearer TOKEN`: ",
+            ClientCredentials::Bearer(_) | ClientCredentials::Basic { .. } => {
+                "the token is wrong, perhaps outdated or in quotes: "
+            }
+        };
         let message = format!(
-            "this request needs the query token, which is in the file {} on the server's host or in its container. Send \
+            "{problem}this request needs the query token, which is in the file {} on the server's host or in its container. Send \
              it as a bearer token, or as the password of any user name. To let anyone read all spans, start the server \
              with --auth.anonymousQueries",
             self.file.display()
@@ -213,6 +220,7 @@ fn create_if_missing(path: &Path) -> Result<(), QueryTokenError> {
         let random = generate::<[u8; 32]>(&SystemRandom::new());
         let random = random.map_err(|_| io::Error::other("the system's random number generator failed"))?;
         write_token_file(path, &format_token(&random.expose()))?;
+        tracing::warn!(file = %path.display(), "generated a new query token, because this file did not exist");
         // Clients are configured with this token, so it must survive a power failure.
         File::open(std::path::absolute(path)?.with_file_name("."))?.sync_all()
     };
