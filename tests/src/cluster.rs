@@ -142,14 +142,17 @@ impl ClusterLayout {
     }
 
     /// Like [`Self::start`], but on hosts of `network`. `hosts` lists those of the storage nodes, then the insert
-    /// nodes, then the select nodes. The nodes get a secret, and queries need no token.
+    /// nodes, then the select nodes. Nodes of the current build get a secret, and queries need no token.
     ///
     /// # Panics
     /// If a node fails to start. The message includes its log.
     pub fn start_on(mut self, network: &IsolatedNetwork, hosts: &[u8]) -> Cluster {
-        self.select_flags.push("--auth.anonymousQueries".to_owned());
+        if self.binary_dir.is_none() {
+            self.select_flags.push("--auth.anonymousQueries".to_owned());
+            self = self.with_secret(network.folder());
+        }
         let mut endpoints = hosts.iter().zip(FIRST_PORT..);
-        self.with_secret(network.folder()).start_at(&mut move || {
+        self.start_at(&mut move || {
             let (host, port) = endpoints.next().expect("a host for each node");
             NodeLocation {
                 addr: (network.addr(*host), port).into(),

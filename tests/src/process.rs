@@ -386,6 +386,19 @@ impl Server {
         self.start_again();
     }
 
+    /// Like [`Self::start_upgraded`], with additional flags.
+    pub fn start_upgraded_with_flags(&mut self, flags: &[String]) {
+        self.options.binary_dir = None;
+        self.start_again_with_flags(flags);
+    }
+
+    /// Runs the current build on the data of an earlier release until it exits, to test a refused upgrade.
+    pub fn run_upgraded(&self) -> ProcessOutput {
+        let mut options = self.options.clone().data_dir(&self.data_dir);
+        options.binary_dir = None;
+        options.run()
+    }
+
     /// Starts the server again on the same data with different options.
     pub fn start_again_with(&mut self, options: ServerOptions) {
         self.options = options;

@@ -4,12 +4,13 @@
 //! `scripts/test-long.sh` selects tests by the version in their names, so that each of its parts compiles one release.
 
 use super::killed_in_transfer::{slow_transfer_layout, wait_for_transfer};
+use super::network_partition::with_network;
 use super::released_data::federation::{FederationBinaries, check_federation};
 use super::released_data::released_dir;
 use super::released_data::releases::LAST_RELEASE;
 use super::under_load;
 use serde_json::json;
-use tests::cluster::ClusterLayout;
+use tests::cluster::{Cluster, ClusterLayout, SECRET};
 use tests::documents::{ManualPage, OperatorShell};
 use tests::process::Server;
 use tests::release;
@@ -75,6 +76,71 @@ fn the_deployments_of_a_federation_are_upgraded_from_the_last_release_in_any_ord
     }
 }
 
+#[test]
+fn a_cluster_of_the_last_release_gets_its_secret_during_the_upgrade() {
+    let Some(bin_dir) = release::binary_dir(LAST_RELEASE) else {
+        return;
+    };
+    let _turn = under_load::acquire_cluster_permit();
+    // Only nodes beyond loopback need a secret.
+    with_network(move |network| {
+        let layout = ClusterLayout {
+            binary_dir: Some(bin_dir),
+            ..ClusterLayout::default().stateless_nodes(2)
+        };
+        let mut cluster = layout.start_on(network, &[0, 1, 2, 3, 0, 3, 0]);
+        let secret = network.folder().join("secret");
+        std::fs::write(&secret, SECRET).unwrap();
+        let secret_flag = format!("--cluster.secretFile={}", secret.display());
+        let load = under_load::load(151);
+        under_load::run(&mut cluster, &load, |cluster| {
+            // An operator who ignores the changelog is stopped, and can return to the release.
+            for node in [&mut cluster.insert[0], &mut cluster.storage[0]] {
+                assert!(node.stop().success());
+                let refused = node.run_upgraded();
+                let names_the_flag = refused.stderr.contains("set --cluster.secretFile");
+                assert!(!refused.status.success() && names_the_flag, "{}", refused.stderr);
+                node.start_again();
+            }
+            wait_until_ready(cluster, 0);
+
+            let storage_flags = [secret_flag.clone(), "--cluster.secretOptional".to_owned()];
+            for index in 0..cluster.storage.len() {
+                assert!(cluster.storage[index].stop().success());
+                cluster.storage[index].start_upgraded_with_flags(&storage_flags);
+                wait_until_ready(cluster, index);
+            }
+            let insert_flags = [secret_flag.clone()];
+            let select_flags = [secret_flag.clone(), "--auth.anonymousQueries".to_owned()];
+            for (nodes, flags) in [
+                (&mut cluster.insert, &insert_flags[..]),
+                (&mut cluster.select, &select_flags[..]),
+            ] {
+                for node in nodes {
+                    assert!(node.stop().success());
+                    node.start_upgraded_with_flags(flags);
+                    // Give a client that found this node stopped time to try the next one before that is stopped too.
+                    load.wait_for_more(100);
+                }
+            }
+            for index in 0..cluster.storage.len() {
+                assert!(cluster.storage[index].stop().success());
+                cluster.storage[index].start_again_without_flag("--cluster.secretOptional");
+                wait_until_ready(cluster, index);
+            }
+        });
+        load.check(&cluster.select[0]);
+        cluster.wait_for_equal_digests();
+    });
+}
+
+fn wait_until_ready(cluster: &Cluster, storage_node: usize) {
+    cluster.wait("the node is ready", || {
+        cluster.storage[storage_node].get("/-/ready").0 == 200
+    });
+    cluster.wait_in_sync();
+}
+
 fn upgrade_during_rebalancing(commit: &str) {
     const TARGET: usize = 3;
     let Some(bin_dir) = release::binary_dir(commit) else {
@@ -98,8 +164,7 @@ fn upgrade_during_rebalancing(commit: &str) {
             cluster.admin_request("/cluster/transfers/pause", &json!({}));
             assert!(cluster.storage[node].stop().success());
             cluster.storage[node].start_upgraded();
-            cluster.wait("the node is ready", || cluster.storage[node].get("/-/ready").0 == 200);
-            cluster.wait_in_sync();
+            wait_until_ready(cluster, node);
             let completed = || {
                 let count = cluster.storage[TARGET].metric("vt_transfers_completed_total");
                 count.unwrap_or_default()
