@@ -4,7 +4,9 @@ use super::*;
 use crate::transfer::serve_pull;
 use crate::transfer::test_store::{EPOCH, SLOTS, TestStore, sample_spans};
 use crate::transfer::testing::transfer_context;
-use common_cluster::{DownsamplingRecord, DownsamplingStage, DownsamplingState, ExtentRange, SlotSet};
+use common_cluster::{
+    DownsamplingChange, DownsamplingRecord, DownsamplingStage, DownsamplingState, ExtentRange, SlotSet,
+};
 use common_model::span::Span;
 use common_model::time::NANOS_PER_DAY;
 use vtstorage_engine::replicas::ReplicaStore as _;
@@ -19,6 +21,14 @@ async fn recover(local: &TestStore, former_owner: &TestStore, edit: impl FnOnce(
     state.oldest_day = TODAY - 5;
     state.today = Some(TODAY);
     edit(&mut state);
+    // A fetch ends if the cluster's own state has its partition in another stage.
+    let adopt = DownsamplingChange::Adopt(DownsamplingState::clone(&state.downsampling).into());
+    context
+        .cluster
+        .propose(ClusterCommand::Downsampling(adopt))
+        .await
+        .unwrap();
+    context.cluster.newest_state().await.unwrap();
     for store in [local, former_owner] {
         store.engine.apply_state(&state);
         store.engine.follow_stored_days(&state);
