@@ -192,3 +192,22 @@ test('a session cannot be used from other origins', async () => {
   assert.equal(await statusWith({ 'sec-fetch-site': 'same-site' }), 403);
   assert.equal(await statusWith({ origin: 'http://127.0.0.1:1' }), 401);
 });
+
+test('a server without users asks for its query token, and signs out like any other', async (t) => {
+  const token = 'the-query-token-of-this-test';
+  const file = join(folder, 'query.token');
+  await writeFile(file, token);
+  const guarded = await startServer([`--auth.queryTokenFile=${file}`]);
+  t.after(() => guarded.stop());
+  const page = await browser.page(`${guarded.url}/ui/`, { mayFail: true });
+  const form = signInForm(page);
+  await form.getByLabel('Query token').fill('wrong');
+  await page.keyboard.press('Enter');
+  await form.getByText('not the query token').waitFor();
+  await form.getByLabel('Query token').fill(token);
+  await page.keyboard.press('Enter');
+  await form.waitFor({ state: 'detached' });
+  await clickSignOut(page);
+  await form.getByLabel('Query token').waitFor();
+  await page.close();
+});
