@@ -25,11 +25,11 @@ fn only_users_of_all_tenants_get_exact_sizes() {
         "{restricted:?}"
     );
     assert!(!sizes(bearer("auditor")).iter().all(is_rounded));
-    let stored = || server.metric(r#"vt_data_size_bytes{type="storage"}"#).unwrap_or(0.0) as u64;
+    let headers = || server.metric("vt_header_bytes").unwrap_or(0.0) as u64;
     eventually(|| {
-        (stored() > 0)
+        (headers() > 0)
             .then_some(())
             .ok_or_else(|| "the gauge is still 0".to_owned())
     });
-    assert!(is_rounded(&stored()), "{}", stored());
+    assert!(is_rounded(&headers()), "{}", headers());
 }
