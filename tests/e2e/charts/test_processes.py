@@ -115,7 +115,9 @@ class Cluster:
         assert get(url)[0] == 401
         status, body = get(urllib.request.Request(url, headers={"Authorization": "Bearer the token of all queries"}))
         assert status == 200, body[:1000]
-        return len(json.loads(body)["data"])
+        response = json.loads(body)
+        assert not response["errors"], "the result is partial"
+        return len(response["data"])
 
 
 @pytest.fixture(scope="module")

@@ -185,6 +185,7 @@ class Pod:
         def moved(text):
             return text.replace("/etc/vt/", f"{root}/etc/vt/").replace("/dev/shm/", f"{root}/")
 
+        root.mkdir(parents=True, exist_ok=True)
         for path, text in mounted(objects, spec, OTHERS).items():
             pathlib.Path(moved(path)).parent.mkdir(parents=True, exist_ok=True)
             pathlib.Path(moved(path)).write_text(moved(text))
@@ -248,12 +249,20 @@ def test_a_login_can_finish_on_another_select_node(tmp_path, provider, start):
     values["auth"]["providers"][0]["issuer"] = provider.issuer
     objects = template("vt-cluster", None, *arguments(tmp_path, values))
     spec = pod(objects, "Deployment", "vtselect")
-    # Authentication does not depend on storage nodes: the provider responds to their RPCs with errors.
-    nowhere = {"--storageNode": f"127.0.0.1:{provider.server_port}"}
-    one, other = (start(objects, spec, nowhere) for _ in range(find(objects, "Deployment", "vtselect")["spec"]["replicas"]))
+    # Sessions are checked against the sign-outs that the storage nodes keep.
+    secret = tmp_path / "secret"
+    secret.write_text(OTHERS["traces-vt-cluster-cluster"]["secret"])
+    flags = [f"--storageDataPath={tmp_path}/data", f"--cluster.secretFile={secret}", "--replicationFactor=1", "--debug.slots=4"]
+    container = {"command": ["vtstorage"], "args": [*flags, "--loggerFormat=json"], "volumeMounts": []}
+    storage = {"--storageNode": start(objects, {"volumes": [], "containers": [container]}, {}).addr()}
+    one, other = (start(objects, spec, storage) for _ in range(find(objects, "Deployment", "vtselect")["spec"]["replicas"]))
     cookies = log_in(provider, one, other)
     for node in (one, other):
-        about = json.loads(node.get("/select/ui/about", cookies)[1])
+        deadline = time.monotonic() + TIMEOUT_SECONDS
+        while (response := node.get("/select/ui/about", cookies))[0].status == 503:
+            assert time.monotonic() < deadline, response[1]
+            time.sleep(0.1)
+        about = json.loads(response[1])
         assert (about["user"], about["tenants"]) == ("keycloak:ann", [{"id": "1:0", "name": "shop"}])
 
 
