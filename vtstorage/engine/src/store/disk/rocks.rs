@@ -36,6 +36,8 @@ pub(crate) struct RocksStore {
     stopped_days: Mutex<BTreeSet<Date>>,
     /// The error after which RocksDB rejects all writes until it is reopened.
     fatal_error: OnceLock<StorageError>,
+    /// The error of the first sync that failed.
+    sync_error: OnceLock<StorageError>,
     /// True while RocksDB rejects writes because the disk is full.
     full: AtomicBool,
     /// When RocksDB must be reopened if it still rejects writes.
@@ -101,6 +103,7 @@ impl RocksStore {
             partitions: RwLock::new(names),
             stopped_days: Mutex::new(stopped_days),
             fatal_error: OnceLock::new(),
+            sync_error: OnceLock::new(),
             full: AtomicBool::default(),
             resume_deadline: Mutex::default(),
         };
@@ -285,8 +288,19 @@ impl RocksStore {
         self.write_with_options(batch, &options)
     }
 
-    /// Syncs everything written so far.
+    /// Syncs everything written so far. A failure lasts until the store is reopened: the kernel may have dropped the
+    /// pages that it could not write, and a later sync would succeed without them.
     pub(crate) fn sync(&self) -> Result<(), StorageError> {
+        if let Some(error) = self.sync_error.get() {
+            return Err(error.clone());
+        }
+        self.sync_log().inspect_err(|error| {
+            self.sync_error.get_or_init(|| error.clone());
+            self.fatal_error.get_or_init(|| error.clone());
+        })
+    }
+
+    fn sync_log(&self) -> Result<(), StorageError> {
         // RocksDB recovers from a log write that failed on a full disk. But if it is then asked to sync that log, it
         // must be reopened.
         if self.is_full() {
@@ -403,5 +417,25 @@ impl RocksStore {
         let mut batch = WriteBatch::default();
         batch.put_cf(&self.family(META)?, key, bytes);
         self.write_synced(batch)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_sync_succeeds_after_one_has_failed() {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = DataDirectory::open(folder.path()).unwrap();
+        let (rocks, _) = RocksStore::open(directory, MIB, WRITE_BUFFER_BYTES, |_| false, None).unwrap();
+        // On a full disk, the log is synced by its path.
+        rocks.full.store(true, Ordering::Relaxed);
+        rocks.sync().unwrap();
+        let moved = folder.path().join("moved");
+        std::fs::rename(&rocks.directory.data, &moved).unwrap();
+        assert!(rocks.sync().is_err());
+        std::fs::rename(&moved, &rocks.directory.data).unwrap();
+        assert!(rocks.sync().is_err() && rocks.fatal_error().is_some());
     }
 }
