@@ -252,9 +252,10 @@ def test_a_login_can_finish_on_another_select_node(tmp_path, provider, start):
     # Sessions are checked against the sign-outs that the storage nodes keep.
     secret = tmp_path / "secret"
     secret.write_text(OTHERS["traces-vt-cluster-cluster"]["secret"])
-    flags = [f"--storageDataPath={tmp_path}/data", f"--cluster.secretFile={secret}", "--replicationFactor=1", "--debug.slots=4"]
-    container = {"command": ["vtstorage"], "args": [*flags, "--loggerFormat=json"], "volumeMounts": []}
-    storage = {"--storageNode": start(objects, {"volumes": [], "containers": [container]}, {}).addr()}
+    paths = {"--storageDataPath": tmp_path / "data", "--cluster.secretFile": secret}
+    flags = ["--replicationFactor=1", "--debug.slots=4", "--loggerFormat=json"]
+    container = {"command": ["vtstorage"], "args": flags, "volumeMounts": []}
+    storage = {"--storageNode": start(objects, {"volumes": [], "containers": [container]}, paths).addr()}
     one, other = (start(objects, spec, storage) for _ in range(find(objects, "Deployment", "vtselect")["spec"]["replicas"]))
     cookies = log_in(provider, one, other)
     for node in (one, other):
