@@ -20,7 +20,8 @@ pub fn may_have_credential(key: &[u8], key_value: &[u8]) -> bool {
     match CredentialCarrier::from_key(key) {
         None => false,
         Some(carrier @ (CredentialCarrier::Url | CredentialCarrier::ConnectionString)) => {
-            bytes_fields(key_value, VALUE).any(|value| has_credential(carrier, value, 0))
+            CredentialCarrier::may_be_in_address(key_value)
+                && bytes_fields(key_value, VALUE).any(|value| has_credential(carrier, value, 0))
         }
         // These also depend on the enclosing keys.
         Some(_) => true,
@@ -28,9 +29,13 @@ pub fn may_have_credential(key: &[u8], key_value: &[u8]) -> bool {
 }
 
 fn has_credential(carrier: CredentialCarrier, any_value: &[u8], depth: usize) -> bool {
+    let has_credential_in = |text| !carrier.find(&to_text(text), || false).is_empty();
+    if let Some(FastPathValue::Text(text)) = FastPathValue::parse(any_value) {
+        return has_credential_in(text);
+    }
     let mut texts = bytes_fields(any_value, STRING).chain(bytes_fields(any_value, BYTES));
     let mut items = bytes_fields(any_value, ARRAY).flat_map(|array| bytes_fields(array, ITEM));
-    texts.any(|text| !carrier.find(&to_text(text), || false).is_empty())
+    texts.any(has_credential_in)
         || (depth < MAX_VALUE_DEPTH && items.any(|item| has_credential(carrier, item, depth + 1)))
 }
 

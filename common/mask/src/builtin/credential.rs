@@ -27,7 +27,7 @@ impl CredentialCarrier {
     /// Runs for every attribute that is ingested, so the last three bytes rule out nearly all keys.
     #[inline]
     pub(crate) fn from_key(key: &[u8]) -> Option<Self> {
-        let (carrier, endings): (Self, &[&str]) = match &key.last_chunk::<3>()?.map(|byte| byte | 0x20) {
+        let (carrier, endings): (Self, &[&str]) = match &lowercase_tail(key)? {
             b"url" | b"uri" => return Some(Self::Url),
             b"dsn" => return Some(Self::ConnectionString),
             b"ull" => (Self::Url, &["url.full"]),
@@ -88,11 +88,13 @@ impl CredentialCarrier {
         }
     }
 
+    /// False if an address, or a message that contains it, has nothing that could precede or follow a credential.
+    pub(crate) fn may_be_in_address(bytes: &[u8]) -> bool {
+        memchr3(b'@', b'=', b'%', bytes).is_some()
+    }
+
     fn find_in_address(self, text: &str, on_match: MatchCallback<'_>) {
         let bytes = text.as_bytes();
-        if memchr3(b'@', b'=', b'%', bytes).is_none() {
-            return;
-        }
         self.find_in_decoded_address(bytes, on_match);
         // A parameter may hold another URL.
         let is_separator = |offset| matches!(split(bytes, offset).1, [_, b'3', b'D' | b'd', ..] | [_, b'4', b'0', ..]);
@@ -164,15 +166,24 @@ const TOKEN_HEADERS: [&str; 7] = [
     "vault.token",
 ];
 
+/// Returns the last three bytes, with letters in lowercase.
+#[inline]
+fn lowercase_tail(name: &[u8]) -> Option<[u8; 3]> {
+    let [a, b, c] = name.last_chunk()?;
+    Some([a | 0x20, b | 0x20, c | 0x20])
+}
+
 /// True if `key` has one of the lowercase `endings`, in any case. A dot in an ending also matches `-` and `_`.
+#[inline]
 fn has_ending(key: &[u8], endings: &[&str]) -> bool {
     let is_equal = |(byte, expected): (&u8, u8)| match byte {
         b'-' | b'_' => expected == b'.',
         _ => byte.to_ascii_lowercase() == expected,
     };
-    endings
-        .iter()
-        .any(|ending| key.len() >= ending.len() && key.iter().rev().zip(ending.bytes().rev()).all(is_equal))
+    endings.iter().any(|ending| {
+        let tail = key.len().checked_sub(ending.len()).and_then(|start| key.get(start..));
+        tail.is_some_and(|tail| tail.iter().zip(ending.bytes()).all(is_equal))
+    })
 }
 
 /// True if the key is that of an HTTP header or of gRPC metadata.
@@ -184,9 +195,8 @@ pub(crate) fn is_header_key(key: &[u8]) -> bool {
 
 /// A fast test that rules out most parameters.
 fn may_name_credential(name: &[u8]) -> bool {
-    let tail = name.last_chunk::<3>().map(|tail| tail.map(|byte| byte | 0x20));
     matches!(
-        tail.as_ref(),
+        lowercase_tail(name).as_ref(),
         Some(b"ord" | b"swd" | b"pwd" | b"ret" | b"ken" | b"key" | b"ure" | b"sig")
     )
 }
