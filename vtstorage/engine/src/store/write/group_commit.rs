@@ -18,8 +18,8 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use vtstorage_disk::error::StorageError;
 
-/// Requests up to this size are committed in groups. That is about 30 spans.
-pub(super) const MAX_GROUPED_BYTES: usize = 16 << 10;
+/// Requests up to this size are committed in groups. That is about 100 spans.
+pub(super) const MAX_GROUPED_BYTES: usize = 64 << 10;
 
 impl SpanWriter {
     /// Stores a small request together with those that arrive at about the same time.
@@ -31,12 +31,13 @@ impl SpanWriter {
         // Wait before queuing, so that the requests of clients that give up do not pile up while the heads are full.
         self.wait_for_head_memory().await?;
         let (response, result) = oneshot::channel();
+        let bytes = batch.otlp.len();
         let write = QueuedWrite {
             batch,
             ticket,
             response,
         };
-        if self.commit_queue.push(write) {
+        if self.commit_queue.push(write, bytes) {
             // Spawned, so that the other requests of the group do not depend on this client staying connected.
             tokio::spawn(self.clone().commit_group());
         }

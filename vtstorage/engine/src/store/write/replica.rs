@@ -3,7 +3,7 @@
 //! logged as received. It is re-encoded only if part of it is already stored, or if it is large and not compressed.
 
 use super::append::WalReceipt;
-use super::group_commit::MAX_GROUPED_BYTES;
+use super::replica_group::MAX_GROUPED_BYTES;
 use super::slot_filter::copy_spans_in_slots;
 use super::{SpanWriter, WriteExemptions, WriteOrigin};
 use crate::store::memory::view::HeadBatch;

@@ -14,6 +14,9 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use vtstorage_disk::error::StorageError;
 
+/// Writes up to this size are committed in groups. That is about 30 spans.
+pub(super) const MAX_GROUPED_BYTES: usize = 16 << 10;
+
 /// Limits how long a group holds its CPU permit, and by how much it can overfill the heads.
 const MAX_GROUP_WRITES: usize = 64;
 
