@@ -48,7 +48,7 @@ const DEFAULT_REPLICA_TIMEOUT: Period = Period::from_secs(4);
 const DEFAULT_SLOW_NODE_THRESHOLD: Period = Period::from_millis(DEFAULT_SLOW_NODE_THRESHOLD_MILLIS);
 const DEFAULT_COALESCE_DURATION: Period = Period::from_millis(5);
 const DEFAULT_MAX_COALESCE_DURATION: Period = Period::from_millis(50);
-const DEFAULT_COALESCE_BYTES: ByteSize = ByteSize::kib(256);
+const DEFAULT_COALESCE_BYTES: ByteSize = ByteSize::kib(512);
 const DEFAULT_INFLIGHT_BYTES_PER_NODE: ByteSize = ByteSize::mib(32);
 
 impl Default for ReplicationConfig {
