@@ -36,8 +36,8 @@ pub(crate) struct RocksStore {
     stopped_days: Mutex<BTreeSet<Date>>,
     /// The error after which RocksDB rejects all writes until it is reopened.
     fatal_error: OnceLock<StorageError>,
-    /// The error of the first sync that failed.
-    sync_error: OnceLock<StorageError>,
+    /// The error of the first sync that failed. Held during a sync, because only one of two concurrent ones gets it.
+    sync_error: Mutex<Option<StorageError>>,
     /// True while RocksDB rejects writes because the disk is full.
     full: AtomicBool,
     /// When RocksDB must be reopened if it still rejects writes.
@@ -103,7 +103,7 @@ impl RocksStore {
             partitions: RwLock::new(names),
             stopped_days: Mutex::new(stopped_days),
             fatal_error: OnceLock::new(),
-            sync_error: OnceLock::new(),
+            sync_error: Mutex::default(),
             full: AtomicBool::default(),
             resume_deadline: Mutex::default(),
         };
@@ -283,19 +283,19 @@ impl RocksStore {
     /// Writes a batch and syncs it. Used for rare records, such as those that creating and dropping column families
     /// depends on.
     pub(crate) fn write_synced(&self, batch: WriteBatch) -> Result<(), StorageError> {
-        let mut options = WriteOptions::default();
-        options.set_sync(true);
-        self.write_with_options(batch, &options)
+        self.write(batch)?;
+        self.sync()
     }
 
     /// Syncs everything written so far. A failure lasts until the store is reopened: the kernel may have dropped the
     /// pages that it could not write, and a later sync would succeed without them.
     pub(crate) fn sync(&self) -> Result<(), StorageError> {
-        if let Some(error) = self.sync_error.get() {
+        let mut sync_error = self.sync_error.lock();
+        if let Some(error) = &*sync_error {
             return Err(error.clone());
         }
         self.sync_log().inspect_err(|error| {
-            self.sync_error.get_or_init(|| error.clone());
+            *sync_error = Some(error.clone());
             self.fatal_error.get_or_init(|| error.clone());
         })
     }
