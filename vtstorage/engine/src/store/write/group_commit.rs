@@ -70,6 +70,8 @@ impl SpanWriter {
         requests: Vec<(BatchWrite, DedupTicket)>,
     ) -> Result<Vec<Result<(), WriteError>>, WriteError> {
         let permit = self.acquire_cpu(None).await?;
+        // The groups ahead of this one may have filled the heads.
+        self.wait_for_head_memory().await?;
         // The store may have been shut down while the group was open.
         self.admission.ensure_writable()?;
         let (batches, tickets): (Vec<_>, Vec<_>) = requests.into_iter().unzip();
