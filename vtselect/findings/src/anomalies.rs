@@ -107,20 +107,7 @@ pub struct AnomalyReport {
 pub fn detect_anomalies(
     reader: &AnalysisReader<'_>,
     report_range: TimeRange,
-    depth: DetectionDepth,
-) -> Result<AnomalyReport, QueryError> {
-    match detect_with_sample(reader, report_range, depth, true) {
-        // Storage nodes of an earlier release cannot sample traces.
-        Err(QueryError::Unsupported(_)) => detect_with_sample(reader, report_range, depth, false),
-        result => result,
-    }
-}
-
-fn detect_with_sample(
-    reader: &AnalysisReader<'_>,
-    report_range: TimeRange,
     mut depth: DetectionDepth,
-    can_sample_traces: bool,
 ) -> Result<AnomalyReport, QueryError> {
     let minutes = TimeSteps::recent(report_range);
     let stored = BackgroundRead::new(reader, |reader| count_stored_spans(reader, minutes));
@@ -129,10 +116,10 @@ fn detect_with_sample(
     if depth == DetectionDepth::Notification && volume.stored_spans() <= MAX_FULL_NOTIFICATION_SPANS {
         depth = DetectionDepth::Full;
     }
-    let sample = if can_sample_traces && depth != DetectionDepth::Notification {
-        volume.sample(MAX_WINDOW_SPANS).thin(MAX_SAMPLED_SPANS)
-    } else {
+    let sample = if depth == DetectionDepth::Notification {
         volume.sample(MAX_NOTIFICATION_WINDOW_SPANS)
+    } else {
+        volume.sample(MAX_WINDOW_SPANS).thin(MAX_SAMPLED_SPANS)
     };
     let is_detailed = matches!(depth, DetectionDepth::Full | DetectionDepth::Notification);
     let needs_waits = is_detailed

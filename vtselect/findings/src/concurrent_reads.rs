@@ -61,10 +61,7 @@ pub(super) fn first_plans<T>(
 pub(super) fn may_succeed_alone(error: &QueryError) -> bool {
     matches!(
         error,
-        QueryError::OverBudget { .. }
-            | QueryError::Overloaded(_)
-            | QueryError::Unsupported(_)
-            | QueryError::OverBucketLimit(_)
+        QueryError::OverBudget { .. } | QueryError::Overloaded(_) | QueryError::OverBucketLimit(_)
     )
 }
 

@@ -132,8 +132,7 @@ pub(super) fn find_earlier_callee(
     let filter = call.filter().and(!failed()).and(is_call_to_peer);
     let compiled_filter = filter.compile()?;
     let found = match reader.newest_traces(range, filter, EARLIER_TRACES) {
-        // Storage nodes of earlier releases do not know derived fields.
-        Err(QueryError::Unsupported(_) | QueryError::OverBucketLimit(_)) => return Ok(None),
+        Err(QueryError::OverBucketLimit(_)) => return Ok(None),
         found => found?,
     };
     let ids = id_filter(SpanField::TraceId, &found);

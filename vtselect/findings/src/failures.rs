@@ -6,7 +6,7 @@ use super::time_steps::TimeSteps;
 use common_model::ids::{SpanId, TraceId};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
-use common_plan::query::derived::{DerivedField, ErrorColumn, error_hash, error_pattern, exception_type_column};
+use common_plan::query::derived::{DerivedField, ErrorColumn, exception_type_column};
 use common_plan::query::states::StateList;
 use common_plan::query::{
     AggregateFunction, AggregateGroups, Column, ColumnRows, FunctionKind, ResultRowBatch, RowProjection, SpanField,
@@ -70,11 +70,11 @@ impl FailureGrouping {
         },
     ];
 
-    fn columns(self, pattern: Column) -> Vec<Column> {
+    fn columns(self) -> Vec<Column> {
         let mut columns = vec![Column::service(), Column::Field(SpanField::Kind)];
         columns.extend(self.by_name.then_some(Column::Field(SpanField::Name)));
         columns.extend(self.by_exception.then(exception_type_column));
-        columns.extend(self.by_pattern.then_some(pattern));
+        columns.extend(self.by_pattern.then(|| ErrorColumn::Pattern.column()));
         columns
     }
 
@@ -84,12 +84,10 @@ impl FailureGrouping {
         let (service, kind) = (next(), next());
         let [name, exception, pattern] =
             [self.by_name, self.by_exception, self.by_pattern].map(|is_used| is_used.then(&mut next));
-        let exception = exception.unwrap_or_default();
         FailureKey {
             operation: SpanOperation::from_strings(&service, name.as_deref(), &kind),
-            // Storage nodes of earlier releases return the error itself.
-            pattern: error_pattern(&pattern.unwrap_or_default()),
-            exception,
+            exception: exception.unwrap_or_default(),
+            pattern: pattern.unwrap_or_default(),
         }
     }
 
@@ -100,18 +98,12 @@ impl FailureGrouping {
         range: TimeRange,
         steps: TimeSteps,
     ) -> Result<impl Iterator<Item = FailureCount>, QueryError> {
-        let columns = [ErrorColumn::Pattern, ErrorColumn::Hash].map(ErrorColumn::column);
-        let groups = or_with_status_message(columns, |[pattern, hash]| {
-            let mut by = vec![steps.group_key()];
-            by.extend(self.columns(pattern).into_iter().map(group_by));
-            let mut functions = vec![count(None)];
-            functions.extend(
-                [Column::Field(SpanField::Start), hash]
-                    .into_iter()
-                    .flat_map(min_and_max),
-            );
-            reader.aggregate(range, failed(), by, functions)
-        })?;
+        let mut by = vec![steps.group_key()];
+        by.extend(self.columns().into_iter().map(group_by));
+        let mut functions = vec![count(None)];
+        functions.extend(min_and_max(Column::Field(SpanField::Start)));
+        functions.extend(min_and_max(ErrorColumn::Hash.column()));
+        let groups = reader.aggregate(range, failed(), by, functions)?;
         Ok((0..groups.len()).filter_map(move |group| {
             let mut key = groups.key(group);
             Some(FailureCount {
@@ -132,18 +124,11 @@ impl FailureGrouping {
         filter: &SpanFilter,
         limit: usize,
     ) -> Result<Vec<Failure>, QueryError> {
-        let columns = [ErrorColumn::Pattern.column(), DerivedField::Error.column()];
-        let parts = or_with_status_message(columns, |[pattern, error]| {
-            let mut columns = self.columns(pattern);
-            columns.push(error);
-            columns.extend([SpanField::TraceId, SpanField::SpanId, SpanField::Start].map(Column::Field));
-            reader.rows(
-                range,
-                failed().and(filter.clone()),
-                RowProjection::Columns(columns),
-                limit,
-            )
-        })?;
+        let mut columns = self.columns();
+        columns.push(DerivedField::Error.column());
+        columns.extend([SpanField::TraceId, SpanField::SpanId, SpanField::Start].map(Column::Field));
+        let filter = failed().and(filter.clone());
+        let parts = reader.rows(range, filter, RowProjection::Columns(columns), limit)?;
         let mut failures = Vec::new();
         for part in parts {
             if let ResultRowBatch::Columns(rows) = part {
@@ -168,18 +153,6 @@ impl FailureGrouping {
     }
 }
 
-/// Runs a query with columns that are derived from the error. Storage nodes of an earlier release have none, so the
-/// status message then takes their place.
-fn or_with_status_message<T>(
-    columns: [Column; 2],
-    query: impl Fn([Column; 2]) -> Result<T, QueryError>,
-) -> Result<T, QueryError> {
-    match query(columns) {
-        Err(QueryError::Unsupported(_)) => query([SpanField::StatusMessage; 2].map(Column::Field)),
-        result => result,
-    }
-}
-
 fn min_and_max(column: Column) -> [AggregateFunction; 2] {
     [FunctionKind::Min, FunctionKind::Max].map(|kind| AggregateFunction {
         kind,
@@ -192,6 +165,5 @@ fn group_hash(groups: &AggregateGroups, function: usize, group: usize) -> Option
     let StateList::Extreme(extremes) = groups.states(function)? else {
         return None;
     };
-    let text = extremes.get(group)?.text();
-    Some(text.parse().unwrap_or_else(|_| error_hash(&text)))
+    extremes.get(group)?.text().parse().ok()
 }

@@ -59,8 +59,7 @@ impl<'a> IncidentMeasurer<'a> {
         let durations = read_durations(durations_reader, &incident, incident.population.clone());
         let narrowed = narrow_to_label(&durations.alongside(&reader), &sampled, weight, &mut incident);
         let part_durations = match narrowed {
-            // Storage nodes of earlier releases do not know derived fields.
-            Err(QueryError::Unsupported(_) | QueryError::OverBucketLimit(_)) => {
+            Err(QueryError::OverBucketLimit(_)) => {
                 incident.label = None;
                 None
             }

@@ -17,8 +17,7 @@ use std::collections::BTreeMap;
 /// Each power of two is divided into this many histogram buckets. The waits of one step in one bucket form a cell.
 const BUCKETS_PER_DOUBLING: f64 = 16.0;
 
-/// Returns the time series of queue waits for each consumer. `None` if storage cannot report them, as with nodes of an
-/// earlier release.
+/// Returns the time series of queue waits for each consumer. `None` if reading them exceeds a limit.
 pub(super) fn read_queue_waits(
     reader: &AnalysisReader<'_>,
     steps: TimeSteps,

@@ -82,23 +82,14 @@ impl<'a> AnalysisReader<'a> {
     }
 
     /// Returns the result of an optional check of `subject`. Adds a caveat and returns `None` if the check exceeds a
-    /// limit, or if a storage node of an earlier release rejects its plan.
+    /// limit.
     pub fn optional_check<T>(&self, subject: &str, result: Result<T, QueryError>) -> Result<Option<T>, QueryError> {
-        let (reason, cause) = match result {
-            Err(QueryError::OverBudget { .. }) => (
-                CaveatReason::LimitReached,
-                "the check exceeds --search.maxMemoryPerQuery",
-            ),
-            Err(QueryError::OverBucketLimit(_)) => (
-                CaveatReason::LimitReached,
-                "the check exceeds --bucket.maxRequestsPerQuery",
-            ),
-            Err(QueryError::Unsupported(_)) => (CaveatReason::OmittedData, "a storage node does not support the check"),
+        let limit = match result {
+            Err(QueryError::OverBudget { .. }) => "--search.maxMemoryPerQuery",
+            Err(QueryError::OverBucketLimit(_)) => "--bucket.maxRequestsPerQuery",
             result => return result.map(Some),
         };
-        self.context
-            .caveats()
-            .add(reason, &format!("{subject} were not checked: {cause}"));
+        self.report_limit(&format!("{subject} were not checked: the check exceeds {limit}"));
         Ok(None)
     }
 
@@ -330,8 +321,7 @@ pub(super) fn trace_sampling_filter(total_spans: f64, max_spans: usize) -> (Span
     if bits == 0 {
         return (SpanFilter::All, 1.0);
     }
-    // The first hash range spares storage most rows of each block. Nodes of earlier releases do not know it, so it is
-    // used only where that matters.
+    // The first hash range spares storage most rows of each block, which matters only if there are many spans.
     let hash_bits = HASH_RANGES.ilog2();
     let (by_hash, id_bits) = if bits > hash_bits && total_spans > MAX_SPANS_FOR_REGEX {
         (trace_sample::filter(1), bits - hash_bits)

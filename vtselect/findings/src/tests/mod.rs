@@ -230,12 +230,12 @@ fn skipped_operations_and_unavailable_waits_are_reported() {
     let mut spans = SimulatedSystem::new(5).simulate(&|_, _, _| SpanFault::default());
     spans.retain(|span| span.start > timestamp_at(END - 3.0 * MINUTE));
     let context = QueryContext::new(Duration::from_secs(3600), 1 << 30);
-    let execute_on_old_release = |plan: QueryPlan| match plan.shape {
-        QueryShape::ServiceGraph(_) => Err(QueryError::Unsupported("unknown function".into())),
+    let execute_without_graph = |plan: QueryPlan| match plan.shape {
+        QueryShape::ServiceGraph(_) => Err(QueryError::OverBucketLimit("too many requests".into())),
         _ => evaluate_plan(&plan, &spans, &context),
     };
     let reader = AnalysisReader {
-        executor: &execute_on_old_release,
+        executor: &execute_without_graph,
         context: &context,
         tenant: TenantId::default(),
         filter: SpanFilter::All,

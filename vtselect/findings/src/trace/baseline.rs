@@ -138,8 +138,7 @@ impl TraceReader<'_> {
         let filter = sampled_calls_filter((service, name), rank.calls, origin)
             .and(SpanFilter::text_equals(DerivedField::Operation.column(), operation));
         match self.rank_among(filter, duration, origin).await {
-            // Storage nodes of earlier releases have no derived fields.
-            Err(QueryError::Unsupported(_) | QueryError::OverBucketLimit(_)) => Ok(by_name),
+            Err(QueryError::OverBucketLimit(_)) => Ok(by_name),
             result => result,
         }
     }

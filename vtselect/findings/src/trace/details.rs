@@ -132,8 +132,7 @@ impl TraceReader<'_> {
         };
         let filter = id_filter(SpanField::TraceId, [outline.id]);
         match self.rows(TimeRange::ALL, filter, query).await {
-            // Storage nodes of earlier releases have no derived fields.
-            Err(QueryError::Unsupported(_) | QueryError::OverBucketLimit(_)) => Ok(Vec::new()),
+            Err(QueryError::OverBucketLimit(_)) => Ok(Vec::new()),
             result => result,
         }
     }

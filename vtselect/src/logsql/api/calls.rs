@@ -117,11 +117,10 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
     };
     api.execute_json(&request, None, move |engine, query, out| {
         let mut edges = match query_edges(engine, query, ServiceGraphQuery::details_with_outcomes()) {
-            // Storage nodes of an earlier release do not support all details, and addresses may be too many.
-            Err(ExecError::Source(
-                QueryError::Unsupported(_) | QueryError::OverBucketLimit(_)) | ExecError::OverBudget { .. }) => {
-                let message = "the graph lacks the details of calls: they exceed --search.maxMemoryPerQuery, or a storage \
-                    node does not support them";
+            // The details are grouped by address, and there may be too many.
+            Err(ExecError::Source(QueryError::OverBucketLimit(_)) | ExecError::OverBudget { .. }) => {
+                let message = "the graph lacks the details of calls: they exceed --search.maxMemoryPerQuery or \
+                    --bucket.maxRequestsPerQuery";
                 engine.limits().caveats().add(CaveatReason::LimitReached, message);
                 query_edges(engine, query, ServiceGraphQuery::summary())
             }
@@ -191,25 +190,24 @@ mod tests {
     use common_plan::contract::{BatchWrite, QueryContext, QueryResultStream, SpanSink as _, SpanSource};
     use common_plan::query::QueryPlan;
     use common_plan::schedule::QueryThreadPool;
-    use common_plan::wire::WireSchema;
     use vtselect_runner::query::QueryRunner;
 
-    /// Rejects plans that a storage node of release 0.2.0 does not support, with the given error.
-    struct Schema2Store(MemoryStore, fn() -> QueryError);
+    /// Rejects the plans of all graphs but the summary, with the given error.
+    struct SummaryOnlyStore(MemoryStore, fn() -> QueryError);
 
     #[boxed_async]
-    impl SpanSource for Schema2Store {
+    impl SpanSource for SummaryOnlyStore {
         async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
-            match WireSchema::for_plan(&plan, &[1, 2]) {
-                Some(_) => self.0.query(plan, context).await,
-                None => Err(self.1()),
+            match &plan.shape {
+                QueryShape::ServiceGraph(query) if *query != ServiceGraphQuery::summary() => Err(self.1()),
+                _ => self.0.query(plan, context).await,
             }
         }
     }
 
     #[tokio::test]
-    async fn falls_back_to_the_summary_graph_on_older_storage_nodes() {
-        assert_summary_after(|| QueryError::Unsupported("it does not know such queries".to_owned())).await;
+    async fn falls_back_to_the_summary_graph_if_details_exceed_the_request_limit() {
+        assert_summary_after(|| QueryError::OverBucketLimit("too many requests".to_owned())).await;
     }
 
     #[tokio::test]
@@ -242,7 +240,7 @@ mod tests {
         let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
         let runner = QueryRunner::new(
             SelectConfig::default().runner_options(),
-            Arc::new(Schema2Store(store, error)),
+            Arc::new(SummaryOnlyStore(store, error)),
             pool,
         );
         let api = Arc::new(LogsqlApi::new(Arc::new(runner)));

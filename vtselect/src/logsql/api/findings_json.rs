@@ -27,8 +27,7 @@ pub(super) struct AnomaliesResponse {
     unknown: usize,
     /// True if there are consumers, but storage could not report their queue waits.
     lacks_waits: bool,
-    /// True if the call graph was not analyzed, because the sample of whole traces exceeded the memory limit or a
-    /// storage node runs an earlier release.
+    /// True if the call graph was not analyzed, because the sample of whole traces exceeded the memory limit.
     lacks_call_graph: bool,
     /// True if callees, queue waits, repeated calls and attribute values were checked in a sample of the spans.
     sampled: bool,

@@ -43,8 +43,7 @@ fn run(call: &McpToolCall) -> ToolResult {
     let selection = ToolSpanSelection::from_call(call)?;
     let query_graph = |query| call.run_plan(selection.range, SpanFilter::All, QueryShape::ServiceGraph(query));
     let result = match query_graph(ServiceGraphQuery::details_with_outcomes()) {
-        // Storage nodes of an earlier release do not support all details.
-        Err(QueryError::Unsupported(_) | QueryError::OverBucketLimit(_)) => query_graph(ServiceGraphQuery::summary()),
+        Err(QueryError::OverBucketLimit(_)) => query_graph(ServiceGraphQuery::summary()),
         result => result,
     };
     let mut edges = match result? {

@@ -90,7 +90,7 @@ impl CompareFunction {
     }
 
     /// Returns true if the spans are counted by interval.
-    pub(super) fn is_over_time(&self) -> bool {
+    fn is_over_time(&self) -> bool {
         self.intervals.bucket().is_some()
     }
 
@@ -194,20 +194,15 @@ impl CompareFunction {
         }
     }
 
-    /// Plans a query that counts the spans with each value of each field.
+    /// Plans a query that counts the spans with each value of each field. A comparison over time also counts the most
+    /// frequent values by interval.
     pub(super) fn value_counts_plan(&self, tenant: TenantId) -> QueryPlan {
-        self.plan_with_shape(
-            tenant,
-            QueryShape::Differences(DifferencesQuery::new(self.selection.clone())),
-        )
-    }
-
-    /// Like `value_counts_plan`, but also counts the most frequent values by interval.
-    pub(super) fn value_counts_over_time_plan(&self, tenant: TenantId) -> QueryPlan {
-        self.plan_with_shape(
-            tenant,
-            QueryShape::DifferencesOverTime(self.bucketed_query(), self.max_values),
-        )
+        let shape = if self.is_over_time() {
+            QueryShape::DifferencesOverTime(self.bucketed_query(), self.max_values)
+        } else {
+            QueryShape::Differences(DifferencesQuery::new(self.selection.clone()))
+        };
+        self.plan_with_shape(tenant, shape)
     }
 
     /// Plans a query that counts the spans with the values in `fields` by interval.

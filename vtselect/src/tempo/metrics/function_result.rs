@@ -206,15 +206,7 @@ impl<'a> ComparePlanRunner<'a> {
         tenant: TenantId,
         function: Arc<CompareFunction>,
     ) -> Result<(MetricsFunctionResult, ScanStats), TempoApiError> {
-        let values = if function.is_over_time() {
-            match self.fetch_groups(function.value_counts_over_time_plan(tenant)).await {
-                // Storage nodes of earlier releases do not support this plan, and need two queries.
-                Err(QueryError::Unsupported(_)) => self.fetch_groups(function.value_counts_plan(tenant)).await?,
-                values => values?,
-            }
-        } else {
-            self.fetch_groups(function.value_counts_plan(tenant)).await?
-        };
+        let values = self.fetch_groups(function.value_counts_plan(tenant)).await?;
         let (mut counts, missing) = self.decode_counts(&function, values, BTreeSet::new()).await?;
         if !missing.is_empty() {
             let time_series = self.fetch_groups(function.time_series_plan(tenant, missing)).await?;

@@ -69,11 +69,7 @@ pub(super) async fn within_budget<T>(
     work: impl Future<Output = Result<T, QueryError>>,
 ) -> Result<Option<T>, QueryError> {
     match tokio::time::timeout_at(deadline, work).await {
-        // During an upgrade, older storage nodes reject the search for crossing traces.
-        Err(_)
-        | Ok(Err(QueryError::OverBudget { .. } | QueryError::Unsupported(_) | QueryError::OverBucketLimit(_))) => {
-            Ok(None)
-        }
+        Err(_) | Ok(Err(QueryError::OverBudget { .. } | QueryError::OverBucketLimit(_))) => Ok(None),
         Ok(outcome) => outcome.map(Some),
     }
 }

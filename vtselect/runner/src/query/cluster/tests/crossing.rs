@@ -1,7 +1,7 @@
 //! Tests plans that need whole traces while no usable node holds all epochs of a slot.
 
 use super::*;
-use common_cluster::{FeatureLevel, NodeId};
+use common_cluster::NodeId;
 use common_model::ids::Epoch;
 use common_model::span::SpanKind;
 use common_model::time::UnixNanos;
@@ -33,9 +33,7 @@ fn call(trace: u64) -> [Span; 2] {
 
 /// Returns a cluster of four nodes with two epochs.
 fn cluster(history: impl Fn(u16, u32) -> Vec<u64>) -> FanoutFixture {
-    let fixture = FanoutFixture::new(FakeQueryCluster::new(4, 2, history));
-    fixture.cluster.state.lock().level = FeatureLevel::SCALE_OUT;
-    fixture
+    FanoutFixture::new(FakeQueryCluster::new(4, 2, history))
 }
 
 fn cluster_with_new_owners() -> FanoutFixture {
@@ -169,14 +167,11 @@ async fn only_crossing_traces_are_fetched() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn results_are_exact_with_nodes_of_any_release() {
+async fn results_are_exact_with_any_placement() {
     let mut fixture = cluster(|slot, epoch| vec![u64::from(u32::from(slot % 3) * epoch % 4 + 1)]);
     fill(&mut fixture, 40);
-    for level in [FeatureLevel::SCALE_OUT, FeatureLevel::FIRST] {
-        fixture.cluster.state.lock().level = level;
-        for plan in all_plans() {
-            check(&fixture, &plan).await;
-        }
+    for plan in all_plans() {
+        check(&fixture, &plan).await;
     }
 }
 
@@ -191,7 +186,7 @@ fn complete_transfer(cluster: &FakeQueryCluster, target: NodeId) {
     cluster.nodes[&target].spans.lock().append(&mut moved);
 }
 
-/// Like nodes of earlier releases, the fake nodes respond from what they have left.
+/// The fake nodes respond from what they have left.
 #[tokio::test(start_paused = true)]
 async fn results_are_exact_if_spans_move_between_any_two_steps() {
     const STEP: Duration = Duration::from_millis(10);
@@ -448,15 +443,11 @@ async fn traces_that_the_caller_hides_stay_hidden_in_split_slots() {
         cluster_with_large_nodes(&[1, 2]),
     ] {
         fill(&mut fixture, 20);
-        // At the first level, all candidates of split slots are fetched.
-        for level in [FeatureLevel::SCALE_OUT, FeatureLevel::FIRST] {
-            fixture.cluster.state.lock().level = level;
-            for plan in [graph(CallFunction::Calls), counts_by_root()] {
-                // Some of these are in one epoch, and some cross.
-                let restricted = without_traces(&plan, (0..50).step_by(3));
-                assert!(total_count(&fixture.expected(&restricted)) < total_count(&fixture.expected(&plan)));
-                check(&fixture, &restricted).await;
-            }
+        for plan in [graph(CallFunction::Calls), counts_by_root()] {
+            // Some of these are in one epoch, and some cross.
+            let restricted = without_traces(&plan, (0..50).step_by(3));
+            assert!(total_count(&fixture.expected(&restricted)) < total_count(&fixture.expected(&plan)));
+            check(&fixture, &restricted).await;
         }
     }
 }

@@ -26,7 +26,7 @@ mod reads;
 mod summaries;
 
 use super::extent_reader::{ExtentReader, FanoutContext};
-use common_cluster::{Extent, FeatureLevel, SlotSet};
+use common_cluster::{Extent, SlotSet};
 use common_plan::contract::QueryError;
 use common_plan::query::parts::TraceGrouping;
 use common_plan::query::{QueryPlan, QueryShape};
@@ -64,11 +64,6 @@ pub(super) async fn execute(fanout: FanoutContext, plan: Arc<QueryPlan>, extent:
     let mut pending = vec![NodeReads::new(&fanout, &state, deferred)];
     while let Some(reads) = pending.pop() {
         let split_slots = reads.split_slots();
-        // Nodes of earlier releases cannot search for crossing traces.
-        if state.level < FeatureLevel::SCALE_OUT && !split_slots.is_empty() {
-            pending.push(fetch_slots(&fanout, &plan, &reads, &split_slots).await?);
-            continue;
-        }
         match evaluate(&fanout, &plan, &reads).await {
             Ok(()) => {}
             Err(Interruption::Failed(error)) => return Err(error),
