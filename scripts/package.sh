@@ -52,7 +52,7 @@ install -m 644 "$root"/deploy/package/*.toml "$tree/etc/vt/"
 install -m 644 "$root/LICENSE" "$doc/copyright"
 "$root/scripts/release/components.py" "$machine-unknown-linux-gnu" >"$doc/licenses.txt"
 # Keep the repository's layout so that links resolve. This includes alerts, dashboards and Collector configurations.
-install -m 644 "$root"/{LICENSE,README.md,CHANGELOG.md,UPGRADING-EARLIER.md,ARCHITECTURE.md,CONTRIBUTING.md,SECURITY.md} "$doc/"
+install -m 644 "$root"/{LICENSE,README.md,CHANGELOG.md,ARCHITECTURE.md,CONTRIBUTING.md,SECURITY.md} "$doc/"
 # Follow the link to the library chart, because the archive contains only files.
 cp -rL "$root"/{docs,deploy} "$doc/"
 find "$doc" -name __pycache__ -prune -exec rm -r {} +

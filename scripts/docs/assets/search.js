@@ -3,7 +3,7 @@
 const STOP_WORDS = new Set('a an and are be can do does for how i in is it my of on or the to what when why with'.split(' '));
 const FIELD_BOOSTS = { title: 1.5, heading: 2, key: 1.5 };
 /** Users look for current behavior more often than for history or implementation. */
-const BACKGROUND_PAGES = /^(CHANGELOG|UPGRADING-EARLIER|CONTRIBUTING|ARCHITECTURE|docs\/internals\/)/;
+const BACKGROUND_PAGES = /^(CHANGELOG|CONTRIBUTING|ARCHITECTURE|docs\/internals\/)/;
 const BACKGROUND_FACTOR = 0.4;
 /** Rows are short, which the ranking favors, but a section explains more. */
 const ROW_FACTOR = 0.6;
