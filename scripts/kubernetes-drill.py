@@ -179,7 +179,7 @@ class Installation:
         if credentials := {name: os.environ[name] for name in names if name in os.environ}:
             backup["secretName"] = self.create_secret("drill-backup", credentials)
         digest = hashlib.sha256(self.token.encode()).hexdigest()
-        user = {"name": "drill", "token_sha256": digest, "rights": ["admin", "insert", "select"], "tenants": ["*"]}
+        user = {"name": "drill", "token_sha256": digest, "permissions": ["admin", "insert", "select"], "tenants": ["*"]}
         auth = {"users": [user], "operatorSecretName": self.create_secret("drill-operator", {"token": self.token})}
         self.values = {
             "tls": {"secretName": self.create_certificate()},

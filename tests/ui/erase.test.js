@@ -16,7 +16,7 @@ const user = (/** @type {string} */ name, /** @type {string[]} */ rights) => `
 [[user]]
 name = "${name}"
 password_hash = "$2b$04$EGdrhbKUv8Oc9vGiXX0HQOo7/Y02M3gu7bREmrhnVk7cCKshM98su"
-rights = ${JSON.stringify(rights)}
+permissions = ${JSON.stringify(rights)}
 tenants = ["0:0"]
 `;
 

@@ -66,20 +66,20 @@ end_session = true
 provider = "company"
 claim = "groups"
 value = "shop"
-rights = ["select", "insert"]
+permissions = ["select", "insert"]
 tenants = ["${tenant}"]
 
 [[grant]]
 provider = "partner"
 claim = "groups"
 value = ["bank", "shop"]
-rights = ["select"]
+permissions = ["select"]
 tenants = ["2:0"]
 
 [[user]]
 name = "local"
 password_hash = "${HASH}"
-rights = ["select"]
+permissions = ["select"]
 tenants = ["0:0"]
 `;
 

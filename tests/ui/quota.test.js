@@ -10,14 +10,14 @@ import { startServer } from './support/server.js';
 
 /** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
-/** @type {import('./support/server.js').Server} */
+/** @type {Awaited<ReturnType<typeof startServer>>} */
 let server;
-before(async () => void ([browser, server] = await Promise.all([openBrowser(), startServer(['--auth.adminTokenOptional'])])));
+before(async () => void ([browser, server] = await Promise.all([openBrowser(), startServer()])));
 after(() => browser.close(server));
 
 /** Posts as tenant 1:0 and returns the status. @param {string} path @param {string} body */
 async function post(path, body) {
-  const headers = { 'Content-Type': 'application/json', AccountID: '1' };
+  const headers = { 'Content-Type': 'application/json', AccountID: '1', ...(await server.adminHeaders()) };
   return (await fetch(server.url + path, { method: 'POST', headers, body })).status;
 }
 

@@ -13,19 +13,19 @@ const USERS = `
 [[user]]
 name = "ann"
 password_hash = "$2b$04$EGdrhbKUv8Oc9vGiXX0HQOo7/Y02M3gu7bREmrhnVk7cCKshM98su"
-rights = ["select"]
+permissions = ["select"]
 tenants = ["0:0"]
 
 [[user]]
 name = "collector"
 password_hash = "$2b$04$EGdrhbKUv8Oc9vGiXX0HQOo7/Y02M3gu7bREmrhnVk7cCKshM98su"
-rights = ["insert"]
+permissions = ["insert"]
 tenants = ["0:0"]
 
 [[user]]
 name = "bob"
 password_hash = "$2b$04$EGdrhbKUv8Oc9vGiXX0HQOo7/Y02M3gu7bREmrhnVk7cCKshM98su"
-rights = ["select"]
+permissions = ["select"]
 tenants = ["2:*"]
 `;
 

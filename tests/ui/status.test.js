@@ -10,12 +10,13 @@ import { startServer } from './support/server.js';
 let browser;
 /** @type {Awaited<ReturnType<typeof startServer>>} */
 let server;
-before(async () => void ([browser, server] = await Promise.all([openBrowser(), startServer(['--auth.adminTokenOptional'])])));
+before(async () => void ([browser, server] = await Promise.all([openBrowser(), startServer()])));
 after(() => browser.close(server));
 
 /** @param {string} retention */
 async function setRetention(retention) {
-  const init = { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify({ retention }) };
+  const headers = { 'Content-Type': 'application/json', ...(await server.adminHeaders()) };
+  const init = { method: 'POST', headers, body: JSON.stringify({ retention }) };
   assert.equal((await fetch(`${server.url}/cluster/settings`, init)).status, 200);
 }
 

@@ -80,7 +80,7 @@ test('users are offered their own tenants, and no selector if they have only one
   const patterns = { one: ['1:0'], two: ['2:0', '1:0'], account: ['7:1', '7:*'], many: ['9:0', '9:*'] };
   const users = Object.entries(patterns).map(([name, tenants]) => {
     const digest = createHash('sha256').update(name).digest('hex');
-    return `[[user]]\nname = "${name}"\ntoken_sha256 = "${digest}"\nrights = ["select"]\ntenants = ${JSON.stringify(tenants)}\n`;
+    return `[[user]]\nname = "${name}"\ntoken_sha256 = "${digest}"\npermissions = ["select"]\ntenants = ${JSON.stringify(tenants)}\n`;
   });
   const teams = Array.from({ length: 12 }, (_, number) => `[[tenant]]\nid = "9:${number}"\nnames = ["team-${number}"]\n`);
   await writeFile(join(folder, 'users.toml'), ['open = ["health"]\n', ...users].join(''));
@@ -123,7 +123,7 @@ test('users are offered their own tenants, and no selector if they have only one
 test('an empty tenant offers the tenants with spans that the user may read', async (t) => {
   const users = Object.entries({ sre: ['*'], team: ['1:5', '1:*'] }).map(([name, tenants]) => {
     const digest = createHash('sha256').update(name).digest('hex');
-    return `[[user]]\nname = "${name}"\ntoken_sha256 = "${digest}"\nrights = ["insert", "select"]\ntenants = ${JSON.stringify(tenants)}\n`;
+    return `[[user]]\nname = "${name}"\ntoken_sha256 = "${digest}"\npermissions = ["insert", "select"]\ntenants = ${JSON.stringify(tenants)}\n`;
   });
   await writeFile(join(folder, 'readers.toml'), ['open = ["health"]\n', ...users].join(''));
   const guarded = await startServer([`--auth.config=${join(folder, 'readers.toml')}`, `--tenant.config=${join(folder, 'tenants.toml')}`]);

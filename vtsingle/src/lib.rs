@@ -96,8 +96,7 @@ async fn run(
     let restore = restore.map_err(SetupError::Io)?;
     hide_restored_erasures(path, &engine).await.map_err(SetupError::Io)?;
     if !frontend.service.access().has_users() {
-        let optional = config.http.access.admin_token_optional;
-        let admin_guard = AdminRequestGuard::start(path, optional, ClusterSecrets::default());
+        let admin_guard = AdminRequestGuard::start(path, ClusterSecrets::default());
         frontend.service.set_admin_guard(admin_guard.map_err(SetupError::Io)?);
     }
     let query_listeners = [&config.http_listen_addr, &config.select.jaeger_listen_addr];

@@ -27,7 +27,7 @@ jwks_file = 'KEYS'
 provider = "p"
 claim = "realm.roles"
 value = "reader"
-rights = ["select"]
+permissions = ["select"]
 tenants = ["1:0"]
 "#;
 

@@ -31,7 +31,7 @@ LOCAL_USER = f"""
 [[user]]
 name = "reader"
 token_sha256 = "{hashlib.sha256(READER_TOKEN.encode()).hexdigest()}"
-rights = ["select"]
+permissions = ["select"]
 tenants = ["1:0"]
 """
 

@@ -123,7 +123,7 @@ def server(provider: MockProvider, tmp_path_factory: pytest.TempPathFactory) -> 
     (directory / "users.toml").write_text(
         f'public_url = "{PUBLIC_URL}"\n'
         f'[[provider]]\nname = "p"\nissuer = "{provider.issuer}"\nclient_id = "vt"\nclient_secret = "s"\ncli_client_id = "vtctl"\n'
-        '[[grant]]\nprovider = "p"\nclaim = "groups"\nvalue = "shop"\nrights = ["select"]\ntenants = ["1:0"]\n'
+        '[[grant]]\nprovider = "p"\nclaim = "groups"\nvalue = "shop"\npermissions = ["select"]\ntenants = ["1:0"]\n'
     )
     (directory / "tenants.toml").write_text('[[tenant]]\nid = "1:0"\nnames = ["shop"]\n')
     backend = Backend(directory, [f"--auth.config={directory / 'users.toml'}", f"--tenant.config={directory / 'tenants.toml'}"])

@@ -28,7 +28,7 @@ def server(tmp_path_factory):
     directory = tmp_path_factory.mktemp("mcp")
     users = [
         f'[[user]]\nname = "{name}"\ntoken_sha256 = "{hashlib.sha256(f"token-of-{name}".encode()).hexdigest()}"\n'
-        f'rights = {json.dumps(rights)}\ntenants = ["{tenant}"]\n'
+        f'permissions = {json.dumps(rights)}\ntenants = ["{tenant}"]\n'
         for name, (tenant, rights) in USERS.items()
     ]
     directory.joinpath("users.toml").write_text("".join(users))

@@ -158,7 +158,7 @@ fn users_see_their_own_tenants_and_admins_the_disk() {
     let user = |(name, permissions, tenants): (&str, &str, &str)| {
         let token = common_model::erasure::sha256(format!("the-token-of-{name}").as_bytes());
         format!(
-            "[[user]]\nname = \"{name}\"\ntoken_sha256 = \"{token}\"\nrights = {permissions}\ntenants = {tenants}\n"
+            "[[user]]\nname = \"{name}\"\ntoken_sha256 = \"{token}\"\npermissions = {permissions}\ntenants = {tenants}\n"
         )
     };
     let users = [

@@ -71,11 +71,11 @@ fn users_toml(open: &str) -> String {
     let mut text = format!("open = [{open}]\n");
     for (permission, token) in TOKENS {
         let digest = sha256(token);
-        let user = format!("name = \"{permission}\"\ntoken_sha256 = \"{digest}\"\nrights = [\"{permission}\"]");
+        let user = format!("name = \"{permission}\"\ntoken_sha256 = \"{digest}\"\npermissions = [\"{permission}\"]");
         writeln!(text, "[[user]]\n{user}\ntenants = [\"0:0\"]").unwrap();
     }
     let hash = bcrypt::hash("open sesame", 4).unwrap();
-    let user = format!("name = \"other\"\npassword_hash = \"{hash}\"\nrights = [\"insert\", \"select\"]");
+    let user = format!("name = \"other\"\npassword_hash = \"{hash}\"\npermissions = [\"insert\", \"select\"]");
     writeln!(text, "[[user]]\n{user}\ntenants = [\"7:1\", \"7:*\"]").unwrap();
     text
 }

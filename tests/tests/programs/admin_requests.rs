@@ -142,7 +142,7 @@ fn no_binary_accepts_admin_requests_without_credentials() {
         ..ClusterLayout::default()
     };
     let cluster = layout.replication_factor(1).start();
-    // Snapshot routes are open until the members have agreed on a shared token.
+    // The token changes when the members agree on a shared one.
     wait_for_member_key(&cluster.storage[0]);
     let protected = protected_routes(&cluster.storage[0]);
     let cluster_routes = [
@@ -254,14 +254,6 @@ fn a_single_node_recreates_a_deleted_admin_token() {
     assert!(file.exists());
     let listed = vtctl(&["snapshot", "list", "--addr", &addr], &[]);
     assert!(listed.stdout.contains("monday"), "{listed:?}");
-}
-
-#[test]
-fn admin_requests_need_no_token_if_the_flag_makes_it_optional() {
-    let node = ServerOptions::default().flag("--auth.adminTokenOptional").start();
-    let create = "/internal/snapshot/create?name=monday";
-    assert_eq!(node.post(create, "text/plain", b"").0, 200);
-    assert_eq!(node.metric("vt_orders_without_token_total"), Some(1.0));
 }
 
 #[test]

@@ -86,8 +86,8 @@ fn start_with_users(log: &AuditLogFile) -> Server {
     let hash = bcrypt::hash("secret-password", 4).unwrap();
     let digest = sha256("secret-token");
     let users = format!(
-        "[[user]]\nname = \"ann\"\npassword_hash = \"{hash}\"\nrights = [\"select\"]\ntenants = [\"1:0\"]\n\
-         [[user]]\nname = \"boss\"\ntoken_sha256 = \"{digest}\"\nrights = [\"insert\", \"select\", \"erase\", \"admin\"]\ntenants = [\"1:0\"]"
+        "[[user]]\nname = \"ann\"\npassword_hash = \"{hash}\"\npermissions = [\"select\"]\ntenants = [\"1:0\"]\n\
+         [[user]]\nname = \"boss\"\ntoken_sha256 = \"{digest}\"\npermissions = [\"insert\", \"select\", \"erase\", \"admin\"]\ntenants = [\"1:0\"]"
     );
     let file = log.dir.path().join("users.toml");
     std::fs::write(&file, users).unwrap();

@@ -180,7 +180,7 @@ fn erasure_needs_its_own_permission_and_is_limited_to_the_users_tenants() {
     let user = |(name, permissions): (&str, &str)| {
         let token = common_model::erasure::sha256(format!("the-token-of-{name}").as_bytes());
         format!(
-            "[[user]]\nname = \"{name}\"\ntoken_sha256 = \"{token}\"\nrights = {permissions}\ntenants = [\"0:0\"]\n"
+            "[[user]]\nname = \"{name}\"\ntoken_sha256 = \"{token}\"\npermissions = {permissions}\ntenants = [\"0:0\"]\n"
         )
     };
     let users = [("root", r#"["admin", "select", "insert"]"#), ("eve", r#"["erase"]"#)].map(user);

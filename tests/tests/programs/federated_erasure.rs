@@ -141,11 +141,14 @@ fn filters_see_whole_traces_also_on_a_node_that_only_federates() {
 
     let front_folder = tempfile::tempdir().unwrap();
     let config = member("us", &[&us], "") + &member("eu", &[&eu], "");
+    let secret = front_folder.path().join("secret");
+    std::fs::write(&secret, "a secret from which vtctl derives the admin token").unwrap();
+    let secret_flag = path_flag("cluster.secretFile", &secret);
     let front = federating(ServerBinary::Select, &front_folder, &config)
-        .flag("--auth.adminTokenOptional")
+        .flag(secret_flag.clone())
         .start();
     let filter = r#"{ name = "a" && span.user = "eve" }"#;
-    follow(&erase(&front, &["traces", "--traceql", filter]));
+    follow(&erase(&front, &["traces", "--traceql", filter, &secret_flag]));
     assert_eq!([stored(&us), stored(&eu)], [["2a"], ["2b"]]);
 }
 

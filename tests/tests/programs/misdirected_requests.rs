@@ -66,8 +66,9 @@ fn access_control_does_not_hide_the_hint() {
     let users = dir.path().join("users.toml");
     // The digest of "let me in".
     let digest = "992db5e2595725ef68eb5066e014da8c7f6baca0afa96f1021b56b66782133f2";
-    let user =
-        format!("[[user]]\nname = \"shop\"\ntoken_sha256 = \"{digest}\"\nrights = [\"insert\"]\ntenants = [\"*\"]\n");
+    let user = format!(
+        "[[user]]\nname = \"shop\"\ntoken_sha256 = \"{digest}\"\npermissions = [\"insert\"]\ntenants = [\"*\"]\n"
+    );
     fs::write(&users, user).unwrap();
     let server = ServerOptions::default().flag(path_flag("auth.config", &users)).start();
     let (status, message) = server.post("/api/v2/spans", JSON, b"[]");

@@ -18,17 +18,17 @@ fn users_toml() -> String {
         [[user]]
         name = "by-token"
         token_sha256 = "{token}"
-        rights = ["admin"]
+        permissions = ["admin"]
         tenants = ["*"]
         [[user]]
         name = "by-password"
         password_hash = "{hash}"
-        rights = ["admin"]
+        permissions = ["admin"]
         tenants = ["*"]
         [[user]]
         name = "other"
         token_sha256 = "{other}"
-        rights = ["metrics"]
+        permissions = ["metrics"]
         tenants = ["*"]
         "#
     )

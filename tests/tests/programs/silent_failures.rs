@@ -12,7 +12,7 @@ fn rejected_exports_are_logged_once_and_counted() {
     // The digest of "let me in".
     let digest = "992db5e2595725ef68eb5066e014da8c7f6baca0afa96f1021b56b66782133f2";
     let user = format!(
-        "open = [\"metrics\"]\n[[user]]\nname = \"shop\"\ntoken_sha256 = \"{digest}\"\nrights = [\"insert\"]\ntenants = [\"*\"]\n"
+        "open = [\"metrics\"]\n[[user]]\nname = \"shop\"\ntoken_sha256 = \"{digest}\"\npermissions = [\"insert\"]\ntenants = [\"*\"]\n"
     );
     fs::write(&users, user).unwrap();
     let server = ServerOptions::default().flag(path_flag("auth.config", &users)).start();

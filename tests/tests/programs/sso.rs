@@ -141,7 +141,7 @@ impl MockProvider {
         let url = &self.url;
         let dir = self.dir.path().display();
         let local = sha256("local");
-        let permissions = "rights = ['insert', 'select']\ntenants = ['1:0']";
+        let permissions = "permissions = ['insert', 'select']\ntenants = ['1:0']";
         let text = format!(
             "public_url = 'https://traces.invalid'\n\
              [[provider]]\nname = 'p'\nissuer = '{url}'\nca_file = '{dir}/ca.crt'\n{settings}\n\

@@ -22,7 +22,7 @@ fn users_flag(dir: &TempDir) -> String {
     ];
     let sections = users.map(|(name, rights, tenants)| {
         let digest = sha256(name);
-        format!("[[user]]\nname = '{name}'\ntoken_sha256 = '{digest}'\nrights = {rights}\ntenants = {tenants}\n")
+        format!("[[user]]\nname = '{name}'\ntoken_sha256 = '{digest}'\npermissions = {rights}\ntenants = {tenants}\n")
     });
     let path = dir.path().join("users.toml");
     std::fs::write(&path, format!("open = ['health', 'metrics']\n{}", sections.concat())).unwrap();

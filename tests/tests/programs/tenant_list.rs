@@ -51,7 +51,7 @@ fn a_user_sees_the_tenants_that_it_may_read() {
     ];
     let sections = users.map(|(name, rights, tenants)| {
         let digest = sha256(name);
-        format!("[[user]]\nname = '{name}'\ntoken_sha256 = '{digest}'\nrights = {rights}\ntenants = {tenants}\n")
+        format!("[[user]]\nname = '{name}'\ntoken_sha256 = '{digest}'\npermissions = {rights}\ntenants = {tenants}\n")
     });
     let users = format!("open = ['health', 'metrics']\n{}", sections.concat());
     let server = ServerOptions::default()

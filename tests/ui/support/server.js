@@ -1,7 +1,7 @@
 // Starts a server for the tests, optionally loaded with the corpus.
 
 import { spawn } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { keepSending, load } from './corpus.js';
@@ -12,13 +12,14 @@ import { keepSending, load } from './corpus.js';
  * Starts `vtsingle` from the folder in `VT_BIN_DIR`.
  * @param {string[]} [flags] Additional flags
  * @param {string} [data] Data folder, if the test needs to know it
- * @returns {Promise<Server>} Once it is ready
+ * @returns {Promise<Server & { adminHeaders: () => Promise<Record<string, string>> }>} Once it is ready
  */
 export async function startServer(flags = [], data) {
   const binDir = process.env['VT_BIN_DIR'];
   if (!binDir) throw new Error('VT_BIN_DIR must name the folder with the program vtsingle');
   const folder = await mkdtemp(join(tmpdir(), 'ui-test-'));
-  const baseFlags = [`--storageDataPath=${data ?? join(folder, 'data')}`, '--httpListenAddr=127.0.0.1:0', '--otlpGRPCListenAddr='];
+  const dataPath = data ?? join(folder, 'data');
+  const baseFlags = [`--storageDataPath=${dataPath}`, '--httpListenAddr=127.0.0.1:0', '--otlpGRPCListenAddr='];
   // The server would read these variables as flags.
   const environment = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^vt_/i.test(name)));
   const child = spawn(join(binDir, 'vtsingle'), [...baseFlags, ...flags], { env: environment, stdio: ['ignore', 'pipe', 'pipe'] });
@@ -45,7 +46,8 @@ export async function startServer(flags = [], data) {
     }
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
-  return { url, stop };
+  const adminHeaders = async () => ({ Authorization: `Bearer ${(await readFile(join(dataPath, 'operator.token'), 'utf8')).trim()}` });
+  return { url, stop, adminHeaders };
 }
 
 /** With authentication enabled, status 401 also means that it is ready. @param {string} url */

@@ -50,9 +50,6 @@ const REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
     ("/vt.v1.Storage", AccessRequirement::InternalRpc),
     ("/vt.v1.Raft", AccessRequirement::InternalRpc),
     ("/cluster/in_sync", AccessRequirement::Health),
-    ("/internal/snapshot/prepare", AccessRequirement::AdminBroadcast),
-    ("/internal/snapshot/create", AccessRequirement::AdminBroadcast),
-    ("/internal/snapshot/delete", AccessRequirement::AdminBroadcast),
 ];
 
 /// The reason why the process ended, other than a signal.
@@ -139,12 +136,7 @@ async fn run(
     let restore = backups.report_restore(path, engine.clone(), restore_node).await?;
     hide_restored_erasures(path, &engine).await?;
     if !server.access().has_users() {
-        let optional = config.http.access.admin_token_optional;
-        server.set_admin_guard(AdminRequestGuard::start(
-            &config.storage.storage_data_path,
-            optional,
-            secrets,
-        )?);
+        server.set_admin_guard(AdminRequestGuard::start(path, secrets)?);
     }
     let mut node = NodeComponents::start(
         &config,

@@ -1,6 +1,5 @@
 //! The names and arities of a binary's flags, extracted from the clap command for use by the configuration layers.
 
-use super::aliases::all_names;
 use clap::{Arg, ArgAction, Command};
 
 /// The number of values that a flag takes.
@@ -49,17 +48,13 @@ impl FlagDefinitions {
         self.0.iter()
     }
 
-    /// Finds a flag by its current or former name.
     pub(super) fn get(&self, name: &str) -> Option<&FlagDefinition> {
-        self.0
-            .iter()
-            .find(|definition| all_names(&definition.name).any(|known| known == name))
+        self.0.iter().find(|definition| definition.name == name)
     }
 
     /// Returns the flag name most similar to a mistyped one, if any is similar enough.
     pub(super) fn nearest(&self, name: &str) -> Option<String> {
-        let similar = nearest(name, self.0.iter().flat_map(|definition| all_names(&definition.name)))?;
-        self.get(&similar).map(|definition| definition.name.clone())
+        nearest(name, self.0.iter().map(|definition| definition.name.as_str()))
     }
 }
 
@@ -105,19 +100,4 @@ pub(super) fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> O
         .filter(|(similarity, _)| *similarity >= MIN_SIMILARITY)
         .max_by(|a, b| a.0.total_cmp(&b.0))
         .map(|(_, candidate)| candidate.to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_mistyped_former_name_suggests_the_current_one() {
-        let flags = ["retentionPeriod", "retention.trashPeriod"].map(|name| Arg::new(name).long(name));
-        let definitions = FlagDefinitions::from_command(&Command::new("test").args(flags));
-        assert_eq!(
-            definitions.nearest("retention.binperiod").unwrap(),
-            "retention.trashPeriod"
-        );
-    }
 }

@@ -1,6 +1,5 @@
 //! The effective flag values and their sources, for `/flags` and the startup log.
 
-use super::aliases::all_names;
 use super::listen_addr::BIND_ERROR_PREFIX;
 use super::redact::{REDACTED, redact_secrets};
 use std::fmt::{self, Write};
@@ -99,13 +98,11 @@ impl EffectiveFlags {
         }
     }
 
-    /// One line per flag: `-name="value" # source`. A renamed flag also has a line with its former name, for scripts.
+    /// One line per flag: `-name="value" # source`.
     pub fn render(&self) -> String {
         self.flags.iter().fold(String::new(), |mut text, flag| {
-            for name in all_names(&flag.name) {
-                // Writing to a String cannot fail.
-                let _ = writeln!(text, "-{name}={:?} # {}", flag.value, flag.source);
-            }
+            // Writing to a String cannot fail.
+            let _ = writeln!(text, "-{}={:?} # {}", flag.name, flag.value, flag.source);
             text
         })
     }

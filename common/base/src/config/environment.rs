@@ -2,7 +2,6 @@
 //! underscores, case-insensitive (`--storage.walSync` is `VT_storage_walSync` or `VT_STORAGE_WALSYNC`).
 
 use super::ConfigError;
-use super::aliases::all_names;
 use super::definitions::{FlagDefinitions, nearest};
 use super::other_binaries::is_known;
 use std::collections::BTreeMap;
@@ -47,7 +46,7 @@ pub(super) fn read(
         let is_set_by_variable = |flag: &str| variable_name(prefix, flag).eq_ignore_ascii_case(&name);
         let Some(definition) = definitions
             .iter()
-            .find(|definition| all_names(&definition.name).any(is_set_by_variable))
+            .find(|definition| is_set_by_variable(&definition.name))
         else {
             // With an empty prefix every variable matches, so one that is not a flag is not an error.
             if prefix.is_empty() || is_service_link(&name) {

@@ -1,7 +1,7 @@
 //! Configuration errors. Each message names the offending flag, key or variable.
 
 use super::effective::FlagSource;
-use super::other_binaries::server_flag_names;
+use super::other_binaries::SERVER_FLAGS;
 use super::unsupported_flags::migration_hint;
 use std::path::PathBuf;
 
@@ -53,7 +53,7 @@ fn hint(prefix: &str, name: &str, nearest: &Option<String>) -> String {
     if let Some(advice) = migration_hint(name) {
         return format!("; {advice}");
     }
-    if server_flag_names().any(|flag| flag == name) {
+    if SERVER_FLAGS.lines().any(|flag| flag == name) {
         return "; only other components have it".to_owned();
     }
     nearest

@@ -28,11 +28,10 @@
 //! assert_eq!(flags.get("retentionPeriod").unwrap().value, "30d");
 //! ```
 //!
-//! Apart from the loader's own three flags (`config`, `envflag.enable`, `envflag.prefix`), only `aliases`,
-//! `unsupported_flags`, `ineffective_flags` and `other_binaries` know about specific flags. There is no
-//! global state: the caller passes the loaded values on.
+//! Apart from the loader's own three flags (`config`, `envflag.enable`, `envflag.prefix`), only `unsupported_flags`,
+//! `ineffective_flags` and `other_binaries` know about specific flags. There is no global state: the caller passes the
+//! loaded values on.
 
-mod aliases;
 mod byte_size;
 mod command_line;
 mod definitions;

@@ -369,38 +369,10 @@ fn variables_for_other_binaries_are_ignored() {
     assert!(load_error(&[], &[("VT_adr", "s1:10491")]).contains("unknown environment variable VT_adr"));
 }
 
-#[derive(Args, Debug)]
-struct RenamedConfig {
-    #[arg(long = "retention.trashPeriod", default_value = "12h")]
-    trash_period: String,
-}
-
 #[test]
-fn former_names_work_in_all_layers() {
-    let load_period = |args: &[&str], variable: Option<&str>| {
-        let args = std::iter::once("sample")
-            .chain(args.iter().copied())
-            .map(OsString::from);
-        let env = variable.map(|name| (OsString::from(name), OsString::from("1h")));
-        let Ok(LoadOutcome::Run(config, flags)) = load::<RenamedConfig>(Command::new("sample"), args, env) else {
-            return None;
-        };
-        for name in ["trashPeriod", "binPeriod"] {
-            let line = format!("-retention.{name}={:?}", config.trash_period);
-            assert!(flags.render().contains(&line), "{line}");
-        }
-        Some(config.trash_period)
-    };
-    let variable = "VT_RETENTION_BINPERIOD";
-    let (_dir, config) = file("[retention]\nbinPeriod = \"2h\"");
-    assert_eq!(load_period(&[&config], None).unwrap(), "2h");
-    assert_eq!(load_period(&[&config], Some(variable)).unwrap(), "1h");
-    for flag in ["--retention.binPeriod=3h", "--retention.trashPeriod=3h"] {
-        assert_eq!(load_period(&[flag], Some(variable)).unwrap(), "3h");
-    }
-
-    let (_dir, both_names) = file("[retention]\nbinPeriod = \"2h\"\ntrashPeriod = \"3h\"");
-    assert_eq!(load_period(&[&both_names], None), None);
-    // A binary without the flag ignores its variable.
-    assert_eq!(run(&[], &[(variable, "1h")]).1.ignored(), [variable]);
+fn removed_flags_are_rejected_with_advice() {
+    let error = load_error(&["--auth.adminTokenOptional"], &[]);
+    assert!(error.contains("remove it, and send admin requests"), "{error}");
+    let error = load_error(&[], &[("VT_RETENTION_BINPERIOD", "3d")]);
+    assert!(error.ends_with("use --retention.trashPeriod"), "{error}");
 }

@@ -1,7 +1,14 @@
-//! Migration hints for VictoriaTraces flags that have a different name here or are not needed.
+//! Migration hints for flags that have a different name or are not needed, mostly those of VictoriaTraces.
 
 /// Flag name prefixes and their hints. The first match wins.
-const MIGRATION_HINTS: [(&str, &str); 31] = [
+const MIGRATION_HINTS: [(&str, &str); 34] = [
+    (
+        "auth.admintokenoptional",
+        "remove it, and send admin requests with vtctl or with the admin token",
+    ),
+    // The most similar names have another meaning.
+    ("retention.binperiod", "use --retention.trashPeriod"),
+    ("write.mincopies", "use --write.minReplicas"),
     ("httpauth.", "configure users with --auth.config"),
     ("metricsauthkey", "configure users with --auth.config"),
     ("flagsauthkey", "configure users with --auth.config"),
@@ -83,7 +90,7 @@ const MIGRATION_HINTS: [(&str, &str); 31] = [
     ("defaultmsgvalue", "remove it: spans have no message field"),
 ];
 
-/// Returns the hint for a VictoriaTraces flag, or for its environment variable or configuration key.
+/// Returns the hint for such a flag, or for its environment variable or configuration key.
 pub(super) fn migration_hint(name: &str) -> Option<&'static str> {
     let name = name.to_lowercase().replace('_', ".");
     // An environment variable has a prefix.

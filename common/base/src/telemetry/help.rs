@@ -37,11 +37,6 @@ pub(super) fn describe() {
         "Requests from nodes without a cluster secret that were accepted because of --cluster.secretOptional"
     );
     describe_counter!(
-        "vt_orders_without_token_total",
-        "Admin requests executed without the admin token, because of --auth.adminTokenOptional or before the \
-         cluster had a token"
-    );
-    describe_counter!(
         "vt_file_reloads_total",
         "Successful reloads of changed files (certificates, users, tenants, masking rules, the cluster secret)"
     );

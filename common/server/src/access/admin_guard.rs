@@ -7,7 +7,6 @@ use super::admin_token::{
     token_file_path,
 };
 use super::cluster_secrets::ClusterSecrets;
-use super::permissions::AccessRequirement;
 use super::rejection::AuthRejection;
 use crate::audit::AuditContext;
 use crate::original_uri::original_uri;
@@ -48,8 +47,6 @@ pub struct AdminRequestGuard {
     file: PathBuf,
     /// True if the last write of the file failed. The lock is held while the file is checked and written.
     write_failed: Mutex<bool>,
-    /// True if admin requests without a token are accepted too.
-    is_optional: bool,
 }
 
 impl AdminRequestGuard {
@@ -59,25 +56,18 @@ impl AdminRequestGuard {
     /// # Errors
     /// Fails if the system's random number generator fails. A failure to write the file is only logged: the disk may be
     /// full, and the node can serve without the file.
-    pub fn start(folder: &Path, is_optional: bool, secrets: ClusterSecrets) -> io::Result<Arc<Self>> {
+    pub fn start(folder: &Path, secrets: ClusterSecrets) -> io::Result<Arc<Self>> {
         let file = std::path::absolute(token_file_path(folder))?;
         // The stored token may be derived from a secret that has since been rotated.
         let stored = AdminToken::from_file(&file)
             .ok()
             .filter(|_| secrets.current().is_empty());
         let local_token = stored.map_or_else(AdminToken::random, Ok)?;
-        if is_optional {
-            tracing::warn!(
-                "--auth.adminTokenOptional is set: anyone who can reach this process can change settings and \
-                 delete data until it is restarted without the flag"
-            );
-        }
         let guard = Arc::new(Self {
             local_token,
             secrets,
             file,
             write_failed: Mutex::new(false),
-            is_optional,
         });
         guard.ensure_token_file();
         tokio::spawn(maintain_token_file(Arc::downgrade(&guard)));
@@ -89,12 +79,12 @@ impl AdminRequestGuard {
     ///
     /// # Errors
     /// Fails in the same cases as `start`.
-    pub fn start_stateless(is_optional: bool, secrets: ClusterSecrets) -> io::Result<Arc<Self>> {
+    pub fn start_stateless(secrets: ClusterSecrets) -> io::Result<Arc<Self>> {
         let name = format!("vt-{}", geteuid().as_raw());
         // In containers and under systemd, the second directory may be missing or private to the process.
         let candidates = [PathBuf::from("/dev/shm"), std::env::temp_dir()].map(|parent| parent.join(&name));
         let usable = candidates.iter().find(|folder| ensure_private_dir(folder));
-        Self::start(usable.unwrap_or(&candidates[0]), is_optional, secrets)
+        Self::start(usable.unwrap_or(&candidates[0]), secrets)
     }
 
     /// Ensures that the file contains the current token, even if it was deleted or the token has changed. Does blocking
@@ -136,18 +126,8 @@ impl AdminRequestGuard {
     ///
     /// # Errors
     /// Returns the response for a rejected request.
-    pub async fn admit(
-        self: &Arc<Self>,
-        requirement: AccessRequirement,
-        mut request: Request,
-    ) -> Result<Request, Box<Response>> {
+    pub async fn admit(self: &Arc<Self>, mut request: Request) -> Result<Request, Box<Response>> {
         if self.authenticate(&mut request).await? {
-            return Ok(request);
-        }
-        // In a cluster without a configured secret, the members get a shared token only once none of them runs
-        // 0.2.0 or earlier. Until then, no single token would let an operator reach all of them.
-        if self.is_optional || (requirement == AccessRequirement::AdminBroadcast && self.secrets.current().is_empty()) {
-            metrics::counter!("vt_orders_without_token_total").increment(1);
             return Ok(request);
         }
         let audit = AuditContext::from_extensions(request.extensions());
@@ -177,7 +157,7 @@ impl AdminRequestGuard {
 
     /// Adds [`AdminAccess`] if it applies. For public routes on which only the body shows whether the token is needed.
     pub(crate) fn mark_admin_access(&self, request: &mut Request) {
-        if self.is_optional || self.has_bearer_token(request.headers()) {
+        if self.has_bearer_token(request.headers()) {
             request.extensions_mut().insert(AdminAccess);
         }
     }
@@ -316,16 +296,14 @@ pub(super) fn write_token_file(path: &Path, token: &str) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::permissions::Permission;
     use axum::http::Method;
     use std::os::unix::fs::PermissionsExt as _;
 
-    const ADMIN: AccessRequirement = AccessRequirement::Permission(Permission::Admin);
     const PATH: &str = "/cluster/drain?x=1";
 
     fn start_guard(folder: &Path, secrets: &'static [&'static str]) -> Arc<AdminRequestGuard> {
         let secrets = ClusterSecrets::new(move || secrets.iter().map(|secret| secret.as_bytes().to_vec()).collect());
-        AdminRequestGuard::start(folder, false, secrets).unwrap()
+        AdminRequestGuard::start(folder, secrets).unwrap()
     }
 
     fn admin_request(authorization: Option<String>, body: &'static str) -> Request {
@@ -345,22 +323,22 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let guard = start_guard(dir.path(), &[]);
         std::fs::remove_file(token_file_path(dir.path())).unwrap();
-        let rejection = guard.admit(ADMIN, admin_request(None, "a")).await.unwrap_err();
+        let rejection = guard.admit(admin_request(None, "a")).await.unwrap_err();
         assert_eq!(rejection.status(), 401);
         let file = PathBuf::from(header(&rejection, ADMIN_TOKEN_FILE_HEADER));
         assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
         let token = AdminToken::from_file(&file).unwrap();
         let challenge = header(&rejection, ADMIN_CHALLENGE_HEADER);
         let signed = |body: &str| Some(token.authorization(&challenge, &Method::POST, PATH, body.as_bytes()));
-        let admitted = guard.admit(ADMIN, admin_request(signed("a"), "a")).await.unwrap();
+        let admitted = guard.admit(admin_request(signed("a"), "a")).await.unwrap();
         assert_eq!(to_bytes(admitted.into_body(), 9).await.unwrap(), "a");
         let presented = format!("Bearer {}", token.as_str());
-        assert!(guard.admit(ADMIN, admin_request(Some(presented), "a")).await.is_ok());
+        assert!(guard.admit(admin_request(Some(presented), "a")).await.is_ok());
         // The signature is not valid for a different body or path.
-        assert!(guard.admit(ADMIN, admin_request(signed("a"), "b")).await.is_err());
+        assert!(guard.admit(admin_request(signed("a"), "b")).await.is_err());
         let mut other_path = admin_request(signed("a"), "a");
         *other_path.uri_mut() = "/cluster/remove".parse().unwrap();
-        assert!(guard.admit(ADMIN, other_path).await.is_err());
+        assert!(guard.admit(other_path).await.is_err());
         for bad in [
             "Bearer vt-operator-",
             "Bearer x",
@@ -370,10 +348,7 @@ mod tests {
             "Basic YTpi",
         ] {
             assert!(
-                guard
-                    .admit(ADMIN, admin_request(Some(bad.to_owned()), "a"))
-                    .await
-                    .is_err(),
+                guard.admit(admin_request(Some(bad.to_owned()), "a")).await.is_err(),
                 "{bad}"
             );
         }
@@ -391,7 +366,7 @@ mod tests {
         ] {
             let signed = token.authorization(&challenge(&token, now() - age), &Method::POST, PATH, b"a");
             assert_eq!(
-                guard.admit(ADMIN, admin_request(Some(signed), "a")).await.is_ok(),
+                guard.admit(admin_request(Some(signed), "a")).await.is_ok(),
                 is_accepted,
                 "{age} s"
             );
@@ -408,8 +383,8 @@ mod tests {
         let _one = start_guard(one.path(), &["new", "old"]);
         let node = start_guard(other.path(), &["old", "new"]);
         let _stranger = start_guard(stranger.path(), &[]);
-        assert!(node.admit(ADMIN, admin_request(token(&one), "")).await.is_ok());
-        assert!(node.admit(ADMIN, admin_request(token(&stranger), "")).await.is_err());
+        assert!(node.admit(admin_request(token(&one), "")).await.is_ok());
+        assert!(node.admit(admin_request(token(&stranger), "")).await.is_err());
     }
 
     #[tokio::test]

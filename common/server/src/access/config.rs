@@ -27,10 +27,6 @@ pub struct AccessConfig {
     /// file is reloaded when it changes
     #[arg(long = "auth.config", value_name = "FILE")]
     pub auth_config: Option<PathBuf>,
-    /// Without --auth.config: also accept admin requests that have no admin token. Anyone who can reach the port can
-    /// then delete spans. Use it only until your scripts send the token
-    #[arg(long = "auth.adminTokenOptional")]
-    pub admin_token_optional: bool,
     /// Host names that browsers use to reach this server without TLS and without a proxy, such as traces.example.com or
     /// *.example.com. IP addresses, names without a dot, and names in this host's own domain need not be listed.
     /// Browser requests for other names are rejected to prevent DNS rebinding, unless they need credentials

@@ -47,7 +47,6 @@ struct UserEntry {
     name: String,
     password_hash: Option<String>,
     token_sha256: Option<String>,
-    #[serde(alias = "rights")]
     permissions: Vec<Permission>,
     #[serde(default)]
     tenants: Vec<String>,
@@ -226,16 +225,6 @@ mod tests {
             assert!(error.contains(expected), "{text}: {error}");
             assert!(!error.contains("s3cret"), "{error}");
         }
-    }
-
-    #[test]
-    fn rights_is_an_alias_of_permissions() {
-        let parse_user = |keys: &str| toml::from_str::<UserEntry>(&format!("name = \"u\"\n{keys}"));
-        assert_eq!(
-            parse_user("rights = [\"admin\"]").unwrap().permissions,
-            [Permission::Admin]
-        );
-        assert!(parse_user("rights = [\"admin\"]\npermissions = [\"select\"]").is_err());
     }
 
     #[test]

@@ -302,8 +302,7 @@ fn is_public(requirement: AccessRequirement, users: &UserRegistry) -> bool {
         AccessRequirement::Permission(_)
         | AccessRequirement::MultiTenantSelect
         | AccessRequirement::TenantListing
-        | AccessRequirement::Maintenance
-        | AccessRequirement::AdminBroadcast => false,
+        | AccessRequirement::Maintenance => false,
     }
 }
 

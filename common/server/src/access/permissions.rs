@@ -50,8 +50,6 @@ pub enum AccessRequirement {
     TenantListing,
     /// Requires [`Permission::Admin`]. Harmless, so anyone may request it if no users are configured.
     Maintenance,
-    /// Requires [`Permission::Admin`]. An admin request that an operator sends to every cluster member in turn.
-    AdminBroadcast,
     /// A health check. Requires the credentials of any user, unless the users file makes it public.
     Health,
     /// Requires no credentials.
@@ -66,7 +64,7 @@ impl AccessRequirement {
         match self {
             Self::Permission(permission) => Some(permission),
             Self::MultiTenantSelect | Self::TenantListing => Some(Permission::Select),
-            Self::Maintenance | Self::AdminBroadcast => Some(Permission::Admin),
+            Self::Maintenance => Some(Permission::Admin),
             Self::Health | Self::Public | Self::InternalRpc => None,
         }
     }
@@ -75,9 +73,7 @@ impl AccessRequirement {
     fn is_admin_route(self) -> bool {
         matches!(
             self,
-            Self::Permission(Permission::Admin | Permission::TenantAdmin | Permission::Erase)
-                | Self::Maintenance
-                | Self::AdminBroadcast
+            Self::Permission(Permission::Admin | Permission::TenantAdmin | Permission::Erase) | Self::Maintenance
         )
     }
 
@@ -139,7 +135,6 @@ mod tests {
                 Method::POST,
                 true,
             ),
-            (AccessRequirement::AdminBroadcast, Method::POST, true),
             (AccessRequirement::Maintenance, Method::POST, false),
             (AccessRequirement::Permission(Permission::Insert), Method::POST, false),
         ] {

@@ -45,30 +45,16 @@ async fn check_admin_request(State(state): State<AdminGuardState>, mut request: 
     let Some(admin_guard) = state.admin_guard else {
         return (StatusCode::FORBIDDEN, "this component does not accept admin requests\n").into_response();
     };
-    run_if_admitted(&admin_guard, requirement, request, next).await
+    run_if_admitted(State(admin_guard), request, next).await
 }
 
 /// Wraps `routes` so that all their requests must pass `admin_guard`, including those that change nothing.
 pub(crate) fn require_admin_token(routes: Router, admin_guard: Arc<AdminRequestGuard>) -> Router {
-    let check = async |State(admin_guard): State<Arc<AdminRequestGuard>>, request: Request, next: Next| {
-        run_if_admitted(
-            &admin_guard,
-            AccessRequirement::Permission(Permission::Admin),
-            request,
-            next,
-        )
-        .await
-    };
-    routes.route_layer(from_fn_with_state(admin_guard, check))
+    routes.route_layer(from_fn_with_state(admin_guard, run_if_admitted))
 }
 
-async fn run_if_admitted(
-    admin_guard: &Arc<AdminRequestGuard>,
-    requirement: AccessRequirement,
-    request: Request,
-    next: Next,
-) -> Response {
-    match admin_guard.admit(requirement, request).await {
+async fn run_if_admitted(State(admin_guard): State<Arc<AdminRequestGuard>>, request: Request, next: Next) -> Response {
+    match admin_guard.admit(request).await {
         Ok(request) => next.run(request).await,
         Err(rejection) => *rejection,
     }

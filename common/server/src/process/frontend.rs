@@ -42,8 +42,7 @@ impl FrontendNode {
             secret.check_required(listen_addr, &http.access, has_mutual_tls)?;
         }
         if !service.access().has_users() {
-            let optional = http.access.admin_token_optional;
-            service.set_admin_guard(AdminRequestGuard::start_stateless(optional, secrets)?);
+            service.set_admin_guard(AdminRequestGuard::start_stateless(secrets)?);
         }
         let view = RemoteClusterView::start(storage.storage_node, credentials);
         if !has_storage {

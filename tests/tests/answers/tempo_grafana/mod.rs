@@ -173,7 +173,7 @@ async fn grpc_uses_the_same_tenants_and_permissions_as_http() {
             "[\"1:0\", \"2:0\"]"
         };
         format!(
-            "[[user]]\nname = \"{name}\"\ntoken_sha256 = \"{hash}\"\nrights = [\"{permission}\"]\ntenants = {tenants}\n"
+            "[[user]]\nname = \"{name}\"\ntoken_sha256 = \"{hash}\"\npermissions = [\"{permission}\"]\ntenants = {tenants}\n"
         )
     };
     let users = [

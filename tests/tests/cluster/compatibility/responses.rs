@@ -37,11 +37,16 @@ fn send(node: &Server, request: &str) -> Option<String> {
         },
         "POST" => {
             let (path, body) = target.split_once(' ').unwrap_or((target, ""));
-            node.post(path, "application/json", body.as_bytes())
+            post(node, path, "application/json", body.as_bytes())
         }
         "FORM" => {
             let (path, form) = target.split_once(' ').expect("a form");
-            node.post(path, "application/x-www-form-urlencoded", url_encode(form).as_bytes())
+            post(
+                node,
+                path,
+                "application/x-www-form-urlencoded",
+                url_encode(form).as_bytes(),
+            )
         }
         "VTCTL" => {
             let line = format!("{target} --json --addr {}", node.http_addr());
@@ -50,6 +55,27 @@ fn send(node: &Server, request: &str) -> Option<String> {
         _ => panic!("unknown method in {request}"),
     };
     (status == 200).then_some(body)
+}
+
+/// Sends the admin token if the node demands it.
+fn post(node: &Server, path: &str, content_type: &str, body: &[u8]) -> (u16, String) {
+    let token_file = regex::Regex::new(r"/\S*operator\.token").unwrap();
+    // Select nodes on one host share the file, and each rewrites it when it rejects a request.
+    tests::wait::eventually(|| {
+        let (status, text) = node.post(path, content_type, body);
+        let Some(file) = token_file.find(&text).filter(|_| status == 401) else {
+            return Ok((status, text));
+        };
+        let token = std::fs::read_to_string(file.as_str()).expect("the admin token");
+        let authorization = format!("Bearer {}", token.trim_end());
+        match node
+            .with_headers(&[("Authorization", &authorization)])
+            .post(path, content_type, body)
+        {
+            (401, text) => Err(text),
+            response => Ok(response),
+        }
+    })
 }
 
 pub(super) fn url_encode(parameters: &str) -> String {

@@ -25,7 +25,7 @@ fn file_name(topology: Topology) -> String {
 }
 
 fn start(release: &Path, topology: Topology, bin_dir: Option<PathBuf>) -> Deployment {
-    let mut flags = vec![LOG_ROUTES.to_owned(), "--auth.operatorTokenOptional".to_owned()];
+    let mut flags = vec![LOG_ROUTES.to_owned()];
     if topology == Topology::Single {
         flags.extend(ALL_SOCKETS.map(str::to_owned));
     }

@@ -152,7 +152,9 @@ fn weights_require_the_admin_permission() {
     let folder = tempfile::tempdir().unwrap();
     let user = |name: &str, rights: &str| {
         let digest = sha256(name);
-        format!("[[user]]\nname = \"{name}\"\ntoken_sha256 = \"{digest}\"\nrights = [{rights}]\ntenants = [\"*\"]\n")
+        format!(
+            "[[user]]\nname = \"{name}\"\ntoken_sha256 = \"{digest}\"\npermissions = [{rights}]\ntenants = [\"*\"]\n"
+        )
     };
     let users = user("app", r#""insert""#) + &user("operator", r#""insert", "select", "admin""#);
     let users = write(folder.path(), "users.toml", users);

@@ -98,7 +98,7 @@ impl TestUsers {
             let claim = "provider = \"company\"\nclaim = \"sub\"\nvalue = \"guest\"";
             writeln!(
                 users,
-                "[[grant]]\n{claim}\nrights = {permissions}\ntenants = [\"{tenant}\"]"
+                "[[grant]]\n{claim}\npermissions = {permissions}\ntenants = [\"{tenant}\"]"
             )
             .unwrap();
         }
@@ -106,7 +106,7 @@ impl TestUsers {
             let token = format!("name = \"{name}\"\ntoken_sha256 = \"{}\"", sha256(name));
             writeln!(
                 users,
-                "[[user]]\n{token}\nrights = {permissions}\ntenants = [\"{tenant}\"]"
+                "[[user]]\n{token}\npermissions = {permissions}\ntenants = [\"{tenant}\"]"
             )
             .unwrap();
         }

@@ -27,7 +27,7 @@ impl SsoServer {
     pub(super) fn start_with(provider: MockProvider, grant: &str) -> Self {
         let url = &provider.url;
         let dir = provider.dir.path();
-        let permissions = "rights = ['select']\ntenants = ['1:0']";
+        let permissions = "permissions = ['select']\ntenants = ['1:0']";
         let users_toml = format!(
             "public_url = 'https://traces.invalid'\nsession_key = '{key}'\n\
              [[provider]]\nname = 'p'\nissuer = '{url}'\nca_file = '{dir}/ca.crt'\nclient_id = 'vt'\nsession = '12h'\n\

@@ -13,6 +13,7 @@ pub struct ApiClient {
     agent: ureq::Agent,
     base_url: String,
     tenant: u32,
+    admin_authorization: Option<String>,
 }
 
 /// A response that was read to its end and is not marked as partial.
@@ -55,7 +56,7 @@ fn parse_hex(value: &Value) -> u128 {
 
 impl ApiClient {
     pub fn new(server: &Server) -> Self {
-        Self::for_tenant(server, 0)
+        Self::for_tenant(server, 0).with_token_of(server)
     }
 
     pub fn for_tenant(server: &Server, tenant: u32) -> Self {
@@ -66,7 +67,14 @@ impl ApiClient {
             agent: config.build().new_agent(),
             base_url: server.url(""),
             tenant,
+            admin_authorization: None,
         }
+    }
+
+    /// Sends the admin token of `server` with every `POST`.
+    pub fn with_token_of(mut self, server: &Server) -> Self {
+        self.admin_authorization = server.admin_authorization();
+        self
     }
 
     fn get(&self, path: &str, parameters: &[(&str, &str)]) -> Result<CompleteResponse, String> {
@@ -76,7 +84,10 @@ impl ApiClient {
     }
 
     fn post(&self, path: &str) -> ureq::RequestBuilder<ureq::typestate::WithBody> {
-        let request = self.agent.post(format!("{}{path}", self.base_url));
+        let mut request = self.agent.post(format!("{}{path}", self.base_url));
+        if let Some(authorization) = &self.admin_authorization {
+            request = request.header("Authorization", authorization);
+        }
         request.header("AccountID", self.tenant.to_string())
     }
 

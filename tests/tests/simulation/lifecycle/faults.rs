@@ -13,7 +13,7 @@ use tests::wait::wait_until;
 
 /// Short periods, and no rate limit on rebalancing.
 const STORAGE_FLAGS: [&str; 5] = [
-    "--retention.binPeriod=1s",
+    "--retention.trashPeriod=1s",
     "--cluster.epochGrace=1s",
     "--cluster.transferSlots=512",
     "--cluster.balanceShare=0",
@@ -63,9 +63,6 @@ impl FaultyCluster {
         let config = format!("--config={}", config_file(folder.path()).display());
         layout.storage_flags.push(config);
         layout.slots = slots;
-        for flags in [&mut layout.storage_flags, &mut layout.select_flags] {
-            flags.push("--auth.operatorTokenOptional".to_owned());
-        }
         Self {
             deployment: Deployment::cluster(layout.clone().start(), Arc::new(folder)),
             bucket,
@@ -83,7 +80,8 @@ impl FaultyCluster {
     }
 
     pub fn select(&self, tenant: u32) -> ApiClient {
-        ApiClient::for_tenant(self.deployment.select(), tenant)
+        // All nodes derive the same admin token from the secret.
+        ApiClient::for_tenant(self.deployment.select(), tenant).with_token_of(self.running_nodes()[0])
     }
 
     pub fn running_nodes(&self) -> Vec<&Server> {

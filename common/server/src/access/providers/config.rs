@@ -78,7 +78,6 @@ pub(in crate::access) struct GrantEntry {
     value: ClaimValues,
     #[serde(default)]
     subgroups: bool,
-    #[serde(alias = "rights")]
     permissions: Vec<Permission>,
     #[serde(default)]
     tenants: Vec<String>,
