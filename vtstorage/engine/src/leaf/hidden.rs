@@ -1,8 +1,8 @@
 //! Finds the rows that a [restricted query](common_plan::query::parts::RestrictedQuery) leaves out.
 
 use super::filter::RowFilter;
+use super::fragments::TraceWindow;
 use super::query::LeafQuery;
-use super::summaries::TraceWindow;
 use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;

@@ -1,19 +1,25 @@
 //! Finds the *fragments* of many traces: their rows in each block and in the heads.
 //!
-//! Reading the trace ids of a block costs a few nanoseconds per trace, while a lookup in the trace index costs more than
-//! finding all calls of a trace. So the blocks of a time *window* are read, and only the traces without a root in it are
-//! looked up. A span starts after its ancestors, so if the root starts in the window, all ancestors do.
+//! `numbered_traces` numbers the traces, and `window` finds the blocks that have them. The trace table of `summaries`
+//! and the service graph both use these.
+//!
+//! [`FragmentSearch`] decides how far the graph has to search. A lookup in the trace index costs more than finding all
+//! calls of a trace. So it searches a time *window*, and looks up only the traces without a root in it. A span starts
+//! after its ancestors, so if the root starts in the window, all ancestors do.
 
-mod hashes;
+mod numbered_traces;
 mod prefixes;
 mod wanted;
+mod window;
 
-pub(super) use hashes::TraceHashes;
+pub(super) use numbered_traces::{FoundTraces, NumberedTraces};
 pub(super) use wanted::WantedTraces;
+pub(super) use window::{BlockWithTraces, FoundBlocks, TraceWindow, look_up_blocks};
 
 use super::fanout::map_in_parallel;
 use super::query::LeafQuery;
 use common_model::date::Date;
+use common_model::ids::TraceId;
 use common_model::invariant::DebugUnwrap;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{CaveatReason, QueryContext};
@@ -31,7 +37,7 @@ use vtstorage_format::rows::{RowSet, RowSource as _};
 const MEMORY_PURPOSE: &str = "finding the spans of traces";
 
 /// Approximate memory of one trace in the tables of a search and of its caller, without its fragments.
-const TRACE_BYTES: usize = 56;
+const TRACE_BYTES: usize = 80;
 
 /// A search has at most this many traces, which may take `1 / MEMORY_LIMIT_DIVISOR` of the query's memory limit.
 const MAX_TRACES_PER_SEARCH: usize = 1 << 17;
@@ -86,16 +92,27 @@ pub(super) fn fitting_prefix_len(sizes: impl Iterator<Item = usize>, limit: usiz
     fitting.count()
 }
 
-/// Consecutive spans of one trace in a source.
-#[derive(Clone)]
+/// Consecutive rows of one trace in one source.
+#[derive(Clone, Debug)]
 pub(super) struct TraceFragment {
-    /// The number of the trace among its [`TraceHashes`].
+    /// The number of the trace among its [`NumberedTraces`].
     pub(super) trace: u32,
-    /// Row numbers in a block, or positions among loaded spans. For the heads, only the length has a meaning.
-    pub(super) spans: Range<u32>,
+    /// Row numbers in the source, or positions among loaded spans.
+    pub(super) rows: Range<u32>,
 }
 
 impl TraceFragment {
+    /// Adds a row that follows all those of `fragments`.
+    pub(super) fn append_row(fragments: &mut Vec<Self>, trace: u32, row: u32) {
+        match fragments.last_mut() {
+            Some(last) if last.trace == trace && last.rows.end == row => last.rows.end += 1,
+            _ => fragments.push(Self {
+                trace,
+                rows: row..row + 1,
+            }),
+        }
+    }
+
     /// Returns the fragments that belong to `traces`. `fragments` must be ordered by trace.
     pub(super) fn within<'f>(fragments: &'f [Self], traces: &Range<u32>) -> &'f [Self] {
         let start = fragments.partition_point(|fragment| fragment.trace < traces.start);
@@ -121,10 +138,10 @@ struct BlockMatches {
 /// The fragments of some traces in the query's extent, as far as they have been found.
 pub(super) struct FragmentSearch {
     query: Arc<LeafQuery>,
-    pub(super) traces: Arc<TraceHashes>,
+    pub(super) traces: Arc<NumberedTraces>,
     /// The blocks that have any of the traces.
     pub(super) blocks: BTreeMap<(Date, BlockId), BlockFragments>,
-    /// One fragment per trace for all heads together.
+    /// One fragment per trace for all heads together. Only its length has a meaning.
     pub(super) in_heads: Vec<TraceFragment>,
     /// The earliest start in each of `in_heads`.
     head_starts: Vec<UnixNanos>,
@@ -138,21 +155,21 @@ pub(super) struct FragmentSearch {
 }
 
 impl FragmentSearch {
-    /// Begins a search, in the heads. `hashes` may contain duplicates.
-    pub(super) fn new(query: &Arc<LeafQuery>, hashes: Vec<u64>) -> Result<Self, StorageError> {
-        let mut search = Self::in_blocks_only(query, hashes)?;
+    /// Begins a search, in the heads.
+    pub(super) fn new(query: &Arc<LeafQuery>, found: Vec<FoundTraces>) -> Result<Self, StorageError> {
+        let mut search = Self::in_blocks_only(query, found)?;
         search.search_heads()?;
         Ok(search)
     }
 
     /// Like [`Self::new`], but ignores the heads.
-    pub(super) fn in_blocks_only(query: &Arc<LeafQuery>, hashes: Vec<u64>) -> Result<Self, StorageError> {
+    pub(super) fn in_blocks_only(query: &Arc<LeafQuery>, found: Vec<FoundTraces>) -> Result<Self, StorageError> {
         let memory = query.context.scoped();
-        let traces = TraceHashes::new(hashes);
-        memory.reserve(traces.len() * TRACE_BYTES, MEMORY_PURPOSE)?;
+        let traces = NumberedTraces::new(found);
+        memory.reserve(traces.ids.len() * TRACE_BYTES, MEMORY_PURPOSE)?;
         Ok(Self {
             query: query.clone(),
-            root_starts: vec![None; traces.len()],
+            root_starts: vec![None; traces.ids.len()],
             traces: traces.into(),
             blocks: BTreeMap::new(),
             in_heads: Vec::new(),
@@ -170,25 +187,18 @@ impl FragmentSearch {
         wanted: impl Iterator<Item = &'w WantedTraces> + Clone,
         distant: &HashSet<u64>,
     ) -> Result<Self, StorageError> {
-        let hashes = wanted.clone().flat_map(|wanted| &wanted.hashes);
-        let mut search = Self::new(query, hashes.copied().collect())?;
+        let mut search = Self::new(query, wanted.clone().map(|wanted| wanted.all.clone()).collect())?;
         let Some(window) = wanted.clone().map(WantedTraces::window).reduce(TimeRange::hull) else {
             return Ok(search);
         };
         search.search_window(window)?;
-        let early: HashSet<u64> = wanted.flat_map(|wanted| &wanted.early).copied().collect();
-        let unresolved = search.hashes_where(|trace, hash| {
-            !search.has_root_in(trace, window) || early.contains(&hash) || distant.contains(&hash)
+        let early: HashSet<u64> = wanted.flat_map(|wanted| &wanted.early).map(TraceId::hash).collect();
+        let unresolved = (0..search.traces.len()).filter(|trace| {
+            let hash = search.traces.hash(*trace);
+            !search.has_root_in(*trace, window) || early.contains(&hash) || distant.contains(&hash)
         });
-        search.look_up(&unresolved, window)?;
+        search.look_up(&Vec::from_iter(unresolved), window)?;
         Ok(search)
-    }
-
-    /// Returns the hashes of the traces whose number and hash meet a condition, in ascending order.
-    pub(super) fn hashes_where(&self, is_selected: impl Fn(u32, u64) -> bool) -> Vec<u64> {
-        let all = (0..self.traces.len() as u32).map(|trace| (trace, self.traces.hash(trace)));
-        let selected = all.filter(|(trace, hash)| is_selected(*trace, *hash));
-        selected.map(|(_, hash)| hash).collect()
     }
 
     pub(super) fn has_root_in(&self, trace: u32, window: TimeRange) -> bool {
@@ -199,7 +209,7 @@ impl FragmentSearch {
     /// Returns the hashes of the traces that have a fragment after the window of another one.
     pub(super) fn distant_traces(&self) -> Vec<u64> {
         // For each trace, when the first of its blocks ends, and when the last one begins.
-        let mut bounds = vec![(UnixNanos::MAX, UnixNanos(0)); self.traces.len()];
+        let mut bounds = vec![(UnixNanos::MAX, UnixNanos(0)); self.traces.ids.len()];
         for (fragment, start) in self.in_heads.iter().zip(&self.head_starts) {
             bounds[fragment.trace as usize].0 = *start;
         }
@@ -211,10 +221,10 @@ impl FragmentSearch {
                 *last_start = starts.start.max(*last_start);
             }
         }
-        self.hashes_where(|trace, _| {
-            let (first_end, last_start) = bounds[trace as usize];
-            last_start > first_end.saturating_add(CHILD_SEARCH_MARGIN)
-        })
+        let distant = (0..)
+            .zip(bounds)
+            .filter(|(_, (first_end, last_start))| *last_start > first_end.saturating_add(CHILD_SEARCH_MARGIN));
+        distant.map(|(trace, _)| self.traces.hash(trace)).collect()
     }
 
     fn search_heads(&mut self) -> Result<(), StorageError> {
@@ -222,7 +232,7 @@ impl FragmentSearch {
         for head in self.query.heads() {
             maybe_yield()?;
             for row in &head.batch.rows {
-                if let Some(trace) = self.traces.number(row.hash)
+                if let Some(trace) = self.traces.number(&row.trace_id, row.hash)
                     && self.query.is_in_extent(head.batch.epoch, row.hash)
                 {
                     let (spans, first_start) = found.entry(trace).or_insert((0, UnixNanos::MAX));
@@ -235,51 +245,38 @@ impl FragmentSearch {
         }
         let mut found = Vec::from_iter(found);
         found.sort_unstable();
-        let fragment = |(trace, (spans, start))| (TraceFragment { trace, spans: 0..spans }, start);
+        let fragment = |(trace, (spans, start))| (TraceFragment { trace, rows: 0..spans }, start);
         (self.in_heads, self.head_starts) = found.into_iter().map(fragment).unzip();
         Ok(())
     }
 
     /// Finds the fragments in the blocks that overlap `window`.
     pub(super) fn search_window(&mut self, window: TimeRange) -> Result<(), StorageError> {
-        self.search_blocks(self.query.view.blocks_overlapping(self.query.tenant(), window))
+        let found = TraceWindow::new(window).search(&self.query, window, &self.traces)?;
+        self.read_blocks(found.into_values().map(|found| found.block).collect())
     }
 
-    /// Finds the fragments in `blocks`. If the traces are few, the index tells which blocks to read.
+    /// Finds the fragments in `blocks`.
     pub(super) fn search_blocks(&mut self, mut blocks: Vec<Arc<StoredBlock>>) -> Result<(), StorageError> {
-        let query = &self.query;
-        blocks.retain(|block| query.has_epoch(block.epoch()));
-        let Some(starts) = blocks
-            .iter()
-            .map(|block| block.summary.starts())
-            .reduce(TimeRange::hull)
-        else {
-            return Ok(());
-        };
-        // Each partition has its own index.
-        let lookups = self.traces.len() * query.view.partitions_within(starts).count();
-        if lookups < blocks.len() * query.index.lookups_per_block_scan() {
-            let mut indexed = HashSet::new();
-            for hashes in self.hashes_where(|_, _| true).chunks(TRACES_PER_LOOKUP) {
-                maybe_yield()?;
-                let found = (query.index).blocks_of_traces_within(&query.view, query.tenant(), hashes, starts)?;
-                indexed.extend(found.iter().flatten().map(|block| (block.day, block.id)));
-            }
-            blocks.retain(|block| indexed.contains(&(block.day, block.id)));
+        let mut found = FoundBlocks::new();
+        for starts in TimeRange::disjoint_union(blocks.iter().map(|block| block.summary.starts()).collect()) {
+            found.extend(TraceWindow::new(starts).search(&self.query, starts, &self.traces)?);
         }
+        blocks.retain(|block| found.contains_key(&(block.day, block.id)));
         self.read_blocks(blocks)
     }
 
     /// Finds the fragments of some traces in all partitions. Of an [endless](MAX_BLOCKS_PER_TRACE) trace, it finds those
     /// in `window`.
-    pub(super) fn look_up(&mut self, hashes: &[u64], window: TimeRange) -> Result<(), StorageError> {
+    pub(super) fn look_up(&mut self, numbers: &[u32], window: TimeRange) -> Result<(), StorageError> {
         let query = self.query.clone();
         let mut found = BTreeMap::new();
-        for hashes in hashes.chunks(TRACES_PER_LOOKUP) {
+        for numbers in numbers.chunks(TRACES_PER_LOOKUP) {
             maybe_yield()?;
-            let indexed = query.index.blocks_of_traces(&query.view, query.tenant(), hashes)?;
-            for (hash, mut blocks) in hashes.iter().zip(indexed) {
-                blocks.retain(|block| query.is_in_extent(block.epoch(), *hash));
+            let hashes: Vec<u64> = numbers.iter().map(|trace| self.traces.hash(*trace)).collect();
+            let indexed = query.index.blocks_of_traces(&query.view, query.tenant(), &hashes)?;
+            for ((trace, hash), mut blocks) in numbers.iter().zip(hashes).zip(indexed) {
+                blocks.retain(|block| query.is_in_extent(block.epoch(), hash));
                 if blocks.len() > MAX_BLOCKS_PER_TRACE {
                     query.context.caveats().add(CaveatReason::LimitReached, ENDLESS_TRACE);
                     let earliest = blocks.iter().map(|block| block.summary.min_start).min();
@@ -287,7 +284,7 @@ impl FragmentSearch {
                         let starts = block.summary.starts();
                         window.overlaps(starts.start, starts.end) || Some(starts.start.0) == earliest
                     });
-                    self.ignore_heads_after(*hash, window.end);
+                    self.ignore_heads_after(*trace, window.end);
                 }
                 found.extend(blocks.into_iter().map(|block| ((block.day, block.id), block)));
             }
@@ -296,11 +293,8 @@ impl FragmentSearch {
     }
 
     /// Forgets the fragment of a trace in the heads if it starts after `end`.
-    fn ignore_heads_after(&mut self, hash: u64, end: UnixNanos) {
-        let trace = self.traces.number(hash);
-        if let Ok(index) = self
-            .in_heads
-            .binary_search_by_key(&trace, |fragment| Some(fragment.trace))
+    fn ignore_heads_after(&mut self, trace: u32, end: UnixNanos) {
+        if let Ok(index) = self.in_heads.binary_search_by_key(&trace, |fragment| fragment.trace)
             && self.head_starts[index] > end
         {
             self.in_heads.remove(index);
@@ -309,7 +303,7 @@ impl FragmentSearch {
     }
 
     fn read_blocks(&mut self, mut blocks: Vec<Arc<StoredBlock>>) -> Result<(), StorageError> {
-        blocks.retain(|block| self.searched.insert((block.day, block.id)));
+        blocks.retain(|block| self.query.has_epoch(block.epoch()) && self.searched.insert((block.day, block.id)));
         let shared = (self.query.clone(), self.traces.clone(), self.memory.clone());
         let found = map_in_parallel(&self.query, blocks.clone(), move |block| {
             let (query, traces, memory) = &shared;
@@ -343,7 +337,7 @@ impl BlockMatches {
         query: &LeafQuery,
         block: &StoredBlock,
         rows: &mut BlockRows<'_>,
-        traces: &TraceHashes,
+        traces: &NumberedTraces,
     ) -> Result<Self, StorageError> {
         let tenant = query.tenant();
         // The traces of a sample are the first ones of each block.
@@ -354,10 +348,12 @@ impl BlockMatches {
         let mut starts = Vec::new();
         for found in rows.traces_in(searched_rows)? {
             let hash = found.id.hash();
-            if let Some(trace) = traces.number(hash).filter(|_| query.is_in_extent(block.epoch(), hash)) {
+            if let Some(trace) = traces.number(&found.id, hash)
+                && query.is_in_extent(block.epoch(), hash)
+            {
                 matched_rows.insert_range(found.rows.clone());
-                let spans = found.rows;
-                matches.fragments.push(TraceFragment { trace, spans });
+                let rows = found.rows;
+                matches.fragments.push(TraceFragment { trace, rows });
                 starts.push(UnixNanos(found.start));
             }
         }
@@ -367,7 +363,7 @@ impl BlockMatches {
         matches.fragments.shrink_to_fit();
         let root_rows = rows.root_rows(&matched_rows)?;
         let with_starts = matches.fragments.iter().zip(starts);
-        let with_roots = with_starts.filter(|(fragment, _)| root_rows.contains_any(&fragment.spans));
+        let with_roots = with_starts.filter(|(fragment, _)| root_rows.contains_any(&fragment.rows));
         matches.roots = with_roots.map(|(fragment, start)| (fragment.trace, start)).collect();
         Ok(matches)
     }

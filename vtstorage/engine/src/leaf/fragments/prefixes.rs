@@ -2,7 +2,7 @@
 //! searched for, and the next search has nearly the same window. So these bits are cached, which take a quarter of the
 //! space of the ids.
 
-use super::TraceHashes;
+use super::NumberedTraces;
 use crate::leaf::query::LeafQuery;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -10,7 +10,7 @@ use vtstorage_format::block::{CachePolicy, StoredBlock};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 /// True if the block has none of the traces.
-pub(super) fn rules_out(query: &LeafQuery, block: &StoredBlock, traces: &TraceHashes) -> Result<bool, StorageError> {
+pub(super) fn rules_out(query: &LeafQuery, block: &StoredBlock, traces: &NumberedTraces) -> Result<bool, StorageError> {
     let prefixes = hash_prefixes(query, block)?;
     Ok(prefixes.is_some_and(|prefixes| !traces.has_any_prefix(&prefixes)))
 }
@@ -23,7 +23,7 @@ fn hash_prefixes(query: &LeafQuery, block: &StoredBlock) -> Result<Option<Arc<Ve
     }
     query.read_unrestricted_block_with(block, CachePolicy::NoFill, |rows| {
         let ids = rows.trace_ids(query.tenant())?;
-        let prefixes: Arc<Vec<u32>> = Arc::new(ids.iter().map(|id| TraceHashes::prefix(id.hash())).collect());
+        let prefixes: Arc<Vec<u32>> = Arc::new(ids.iter().map(|id| NumberedTraces::prefix(id.hash())).collect());
         block.cache(key, prefixes.clone(), size_of_val(prefixes.as_slice()));
         Ok(Some(prefixes))
     })

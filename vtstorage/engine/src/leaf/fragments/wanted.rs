@@ -1,22 +1,23 @@
 //! The traces of one source whose other fragments are needed, and the times at which to expect these.
 
-use super::with_margin;
+use super::{FoundTraces, with_margin};
 use crate::leaf::query::LeafQuery;
+use common_model::ids::TraceId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::graph::CHILD_SEARCH_MARGIN;
+use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::BlockRows;
+use vtstorage_format::block::{BlockRows, StoredBlock};
 use vtstorage_format::rows::{RowSet, RowSource as _};
 
 /// At most one in this many traces counts as [early](WantedTraces::early).
 const TRACES_PER_EARLY_TRACE: usize = 32;
 
 pub(in crate::leaf) struct WantedTraces {
-    /// In ascending order.
-    pub(in crate::leaf) hashes: Vec<u64>,
+    pub(in crate::leaf) all: FoundTraces,
     /// Those that start long before all others. A span arrives when it ends, so most blocks have a few. They are looked
     /// up in the index, because they would make the window much longer.
-    pub(in crate::leaf) early: Vec<u64>,
+    pub(in crate::leaf) early: Vec<TraceId>,
     /// When the spans of the other traces start.
     pub(in crate::leaf) starts: TimeRange,
 }
@@ -24,6 +25,7 @@ pub(in crate::leaf) struct WantedTraces {
 impl WantedTraces {
     /// Returns the traces of the `selected` rows, or `None` if there are none. No such row starts after `last_start`.
     pub(in crate::leaf) fn in_block(
+        block: &Arc<StoredBlock>,
         rows: &mut BlockRows<'_>,
         selected: &RowSet,
         last_start: UnixNanos,
@@ -33,8 +35,9 @@ impl WantedTraces {
         };
         let traces = rows.traces_in(first..last + 1)?.into_iter();
         let traces = traces.filter(|trace| selected.contains_any(&trace.rows));
-        let traces = traces.map(|trace| (trace.id.hash(), trace.start)).collect();
-        Ok(Self::new(traces, last_start.min(UnixNanos(rows.start_range().1))))
+        let traces = traces.map(|trace| (trace.id, trace.start)).collect();
+        let last_start = last_start.min(UnixNanos(rows.start_range().1));
+        Ok(Self::new(traces, Some(block.clone()), last_start))
     }
 
     /// Returns the traces in the extent that have a span in the heads that starts within `range`.
@@ -45,17 +48,18 @@ impl WantedTraces {
                 let rows = head.batch.rows.iter().filter(|row| {
                     range.contains(UnixNanos(row.start)) && query.is_in_extent(head.batch.epoch, row.hash)
                 });
-                spans.extend(rows.map(|row| (row.hash, row.start)));
+                spans.extend(rows.map(|row| (row.hash, row.trace_id, row.start)));
             }
         }
-        let last_start = spans.iter().map(|(_, start)| *start).max()?;
+        let last_start = spans.iter().map(|(.., start)| *start).max()?;
         spans.sort_unstable();
-        spans.dedup_by_key(|(hash, _)| *hash);
-        Self::new(spans, UnixNanos(last_start))
+        spans.dedup_by_key(|(_, id, _)| *id);
+        let traces = spans.into_iter().map(|(_, id, start)| (id, start));
+        Self::new(traces.collect(), None, UnixNanos(last_start))
     }
 
-    /// `traces` has the hash and the first start of each trace, in ascending order.
-    fn new(traces: Vec<(u64, u64)>, last_start: UnixNanos) -> Option<Self> {
+    /// `traces` has the id and the first start of each trace.
+    fn new(traces: Vec<(TraceId, u64)>, origin: Option<Arc<StoredBlock>>, last_start: UnixNanos) -> Option<Self> {
         let mut starts: Vec<u64> = traces.iter().map(|(_, start)| *start).collect();
         if starts.is_empty() {
             return None;
@@ -64,9 +68,10 @@ impl WantedTraces {
         let limit = UnixNanos(*usual).saturating_sub(CHILD_SEARCH_MARGIN).0;
         let first_start = starts.into_iter().filter(|start| *start >= limit).min()?;
         let early = traces.iter().filter(|(_, start)| *start < limit);
+        let ids = traces.iter().map(|(id, _)| *id).collect();
         Some(Self {
-            early: early.map(|(hash, _)| *hash).collect(),
-            hashes: traces.into_iter().map(|(hash, _)| hash).collect(),
+            all: FoundTraces { ids, origin },
+            early: early.map(|(id, _)| *id).collect(),
             starts: TimeRange::new(UnixNanos(first_start), last_start.max(UnixNanos(first_start))),
         })
     }

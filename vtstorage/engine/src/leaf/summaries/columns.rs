@@ -2,8 +2,9 @@
 //! contributes to them separately, so no trace is loaded as a whole.
 
 use super::load::numbers_by_row;
-use super::locate::{LocatedParts, TracePart, map_sources, visible_rows};
+use super::locate::{LocatedParts, map_sources, visible_rows};
 use super::table::MEMORY_PURPOSE;
+use crate::leaf::fragments::TraceFragment;
 use crate::leaf::query::LeafQuery;
 use common_model::value::AttrValue;
 use common_plan::contract::QueryContext;
@@ -133,7 +134,7 @@ impl TraceColumns {
         Ok(columns)
     }
 
-    fn add(&mut self, parts: &[TracePart], read: SourceColumns) {
+    fn add(&mut self, parts: &[TraceFragment], read: SourceColumns) {
         let first_root = self.roots.len() as u32;
         self.roots.extend(read.roots);
         for (trace, root) in read.rooted_traces {
@@ -202,7 +203,7 @@ impl ColumnAccess for TraceRow<'_> {
 }
 
 impl SourceColumns {
-    fn read(source: &mut dyn RowSource, parts: &[TracePart], needed: NeededColumns) -> Result<Self, StorageError> {
+    fn read(source: &mut dyn RowSource, parts: &[TraceFragment], needed: NeededColumns) -> Result<Self, StorageError> {
         let rows = visible_rows(source, parts);
         let mut read = Self::default();
         if needed.root {
@@ -215,7 +216,7 @@ impl SourceColumns {
                 start: starts[row as usize],
                 end: starts[row as usize].saturating_add(durations[row as usize]),
             };
-            let part_bounds = |part: &TracePart| {
+            let part_bounds = |part: &TraceFragment| {
                 let visible = part.rows.clone().filter(|row| rows.contains(*row));
                 visible.map(row_bounds).fold(TimeBounds::EMPTY, TimeBounds::hull)
             };
@@ -227,7 +228,7 @@ impl SourceColumns {
     fn read_roots(
         &mut self,
         source: &mut dyn RowSource,
-        parts: &[TracePart],
+        parts: &[TraceFragment],
         rows: &RowSet,
     ) -> Result<(), StorageError> {
         let root_rows = source.root_rows(rows)?;

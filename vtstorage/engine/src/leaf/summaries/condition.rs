@@ -1,8 +1,9 @@
 //! Conditions on spans and on the [columns](super::columns) of their traces.
 
 use super::columns::{NeededColumns, TraceColumns};
-use super::locate::{TracePart, rows_where};
+use super::locate::rows_where;
 use crate::leaf::filter::RowFilter;
+use crate::leaf::fragments::TraceFragment;
 use common_model::ids::TenantId;
 use common_plan::contract::QueryError;
 use common_plan::query::eval::{CompiledFilter, matches};
@@ -15,7 +16,7 @@ use vtstorage_format::rows::{RowSet, RowSource};
 #[derive(Clone, Copy)]
 pub(in crate::leaf) struct SourceTraces<'t> {
     pub(super) tenant: TenantId,
-    pub(in crate::leaf) parts: &'t [TracePart],
+    pub(in crate::leaf) parts: &'t [TraceFragment],
     pub(in crate::leaf) columns: &'t TraceColumns,
 }
 

@@ -6,10 +6,9 @@
 //! visibly began earlier are looked up.
 
 use super::load::load_nodes;
-use super::numbered_traces::NumberedTraces;
-use super::window::{self, FoundBlocks, TraceWindow};
 use crate::leaf::UnreadPartitions;
 use crate::leaf::filter::{FieldBound, RowFilter};
+use crate::leaf::fragments::{FoundBlocks, NumberedTraces, TraceWindow, look_up_blocks};
 use crate::leaf::query::LeafQuery;
 use common_model::ids::TraceId;
 use common_model::span::duration_nanos;
@@ -117,7 +116,7 @@ fn look_up(
     wanted: &RowSet,
 ) -> Result<FoundBlocks, StorageError> {
     match affordable_starts(query, partitions, wanted.count() as usize) {
-        Some(starts) => window::look_up(query, starts, traces, wanted.iter().collect()),
+        Some(starts) => look_up_blocks(query, starts, traces, wanted.iter().collect()),
         None => Ok(FoundBlocks::new()),
     }
 }
@@ -158,7 +157,7 @@ fn report_unread_traces(query: &LeafQuery, traces: &NumberedTraces, wanted: &Row
         return;
     }
     if let Some(unread) = &query.distant_search.unread
-        && unread.has_any_trace(&Vec::from_iter(wanted.iter().map(|trace| traces.hashes.hash(trace))))
+        && unread.has_any_trace(&Vec::from_iter(wanted.iter().map(|trace| traces.hash(trace))))
     {
         query.context.caveats().add(CaveatReason::IncompleteTrace, UNREAD_TRACE);
     }

@@ -2,7 +2,8 @@
 
 use super::condition::SpanCondition;
 use super::forest::SpanForest;
-use super::locate::{TracePart, rows_where};
+use super::locate::rows_where;
+use crate::leaf::fragments::TraceFragment;
 use common_model::value::AttrValue;
 use common_plan::contract::QueryError;
 use common_plan::query::eval::ColumnValue;
@@ -110,7 +111,7 @@ pub(super) struct SetEvaluation<'e> {
     /// The spans that satisfy each condition.
     pub(super) matches: &'e [RowSet],
     /// The spans of each trace. Needed only if the expression relates spans.
-    pub(super) traces: &'e [TracePart],
+    pub(super) traces: &'e [TraceFragment],
     /// Without a forest, the result is a superset if the expression relates spans.
     pub(super) forest: Option<&'e SpanForest>,
 }

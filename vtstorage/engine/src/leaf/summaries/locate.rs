@@ -1,9 +1,8 @@
 //! Locates the parts of many traces in heads and blocks. Each source is read once for all of them.
 
-use super::numbered_traces::{FoundTraces, NumberedTraces};
 use super::rows::read_unrestricted;
-use super::window::{BlockWithTraces, FoundBlocks, TraceWindow};
 use crate::leaf::fanout;
+use crate::leaf::fragments::{BlockWithTraces, FoundBlocks, FoundTraces, NumberedTraces, TraceFragment, TraceWindow};
 use crate::leaf::query::LeafQuery;
 use crate::leaf::rows::ScanSource;
 use common_model::ids::TraceId;
@@ -14,26 +13,18 @@ use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::BlockRows;
 use vtstorage_format::rows::{RowSet, RowSource};
 
-/// Consecutive rows of one trace in one source.
-#[derive(Clone, Debug)]
-pub(in crate::leaf) struct TracePart {
-    /// The trace's number in its [`NumberedTraces`].
-    pub(in crate::leaf) trace: u32,
-    pub(in crate::leaf) rows: Range<u32>,
-}
-
 /// The parts of a set of traces in one source.
 pub(in crate::leaf) struct SourceParts {
     pub(in crate::leaf) source: ScanSource,
     /// Ordered by row, and in a block therefore by trace. They include superseded rows.
-    pub(in crate::leaf) parts: Vec<TracePart>,
+    pub(in crate::leaf) parts: Vec<TraceFragment>,
 }
 
 /// Sources that each have at least one part. Threads share them.
 pub(super) type LocatedParts = Vec<Arc<SourceParts>>;
 
 impl SourceParts {
-    pub(super) fn unless_empty(source: ScanSource, parts: Vec<TracePart>) -> Option<Arc<Self>> {
+    pub(super) fn unless_empty(source: ScanSource, parts: Vec<TraceFragment>) -> Option<Arc<Self>> {
         (!parts.is_empty()).then(|| Arc::new(Self { source, parts }))
     }
 
@@ -47,7 +38,7 @@ impl SourceParts {
                 if let Some(trace) = traces.number(&span.trace_id, span.hash)
                     && query.is_in_extent(head.batch.epoch, span.hash)
                 {
-                    append_row(&mut parts, trace, row);
+                    TraceFragment::append_row(&mut parts, trace, row);
                 }
             }
             found.extend(Self::unless_empty(ScanSource::Head(head.clone()), parts));
@@ -78,13 +69,10 @@ impl SourceParts {
     }
 
     /// Returns the parts of the traces with these numbers.
-    pub(super) fn within(&self, traces: Range<u32>) -> impl Iterator<Item = &TracePart> {
+    pub(super) fn within(&self, traces: Range<u32>) -> impl Iterator<Item = &TraceFragment> {
         let mut parts = self.parts.as_slice();
         if let ScanSource::Block(_) = self.source {
-            parts = parts.split_at(parts.partition_point(|part| part.trace < traces.end)).0;
-            parts = parts
-                .split_at(parts.partition_point(|part| part.trace < traces.start))
-                .1;
+            parts = TraceFragment::within(parts, &traces);
         }
         parts.iter().filter(move |part| traces.contains(&part.trace))
     }
@@ -110,7 +98,7 @@ pub(super) fn map_sources<T: Send + 'static>(
 }
 
 /// Returns the rows of `parts` that are not superseded.
-pub(super) fn visible_rows(source: &dyn RowSource, parts: &[TracePart]) -> RowSet {
+pub(super) fn visible_rows(source: &dyn RowSource, parts: &[TraceFragment]) -> RowSet {
     let mut rows = RowSet::empty(source.row_count());
     parts.iter().for_each(|part| rows.insert_range(part.rows.clone()));
     source.retain_visible(&mut rows);
@@ -118,7 +106,11 @@ pub(super) fn visible_rows(source: &dyn RowSource, parts: &[TracePart]) -> RowSe
 }
 
 /// Returns the subset of `rows` that is in the parts for which `is_kept` is true.
-pub(super) fn rows_where(parts: &[TracePart], mut rows: RowSet, mut is_kept: impl FnMut(&TracePart) -> bool) -> RowSet {
+pub(super) fn rows_where(
+    parts: &[TraceFragment],
+    mut rows: RowSet,
+    mut is_kept: impl FnMut(&TraceFragment) -> bool,
+) -> RowSet {
     let mut kept = RowSet::empty(rows.row_count());
     let parts = parts.iter().filter(|part| is_kept(part));
     parts.for_each(|part| kept.insert_range(part.rows.clone()));
@@ -127,7 +119,7 @@ pub(super) fn rows_where(parts: &[TracePart], mut rows: RowSet, mut is_kept: imp
 }
 
 /// Returns the traces of the parts that have any of `rows`.
-pub(super) fn traces_with(parts: &[TracePart], rows: &RowSet) -> Vec<u32> {
+pub(super) fn traces_with(parts: &[TraceFragment], rows: &RowSet) -> Vec<u32> {
     let found = parts.iter().filter(|part| rows.contains_any(&part.rows));
     found.map(|part| part.trace).collect()
 }
@@ -137,17 +129,6 @@ pub(super) fn trace_set(count: u32, traces: impl IntoIterator<Item = u32>) -> Ro
     let mut set = RowSet::empty(count);
     traces.into_iter().for_each(|trace| set.insert(trace));
     set
-}
-
-/// Adds a row that follows all those of `parts`.
-pub(super) fn append_row(parts: &mut Vec<TracePart>, trace: u32, row: u32) {
-    match parts.last_mut() {
-        Some(last) if last.trace == trace && last.rows.end == row => last.rows.end += 1,
-        _ => parts.push(TracePart {
-            trace,
-            rows: row..row + 1,
-        }),
-    }
 }
 
 /// Returns those of `traces` that the query's extent has in a head or block that overlaps the time range.
@@ -165,8 +146,7 @@ pub(in crate::leaf) fn stored_traces(query: &Arc<LeafQuery>, traces: &[TraceId])
         let numbers = rows.filter_map(|row| traces.number(&row.trace_id, row.hash));
         numbers.for_each(|trace| found.insert(trace));
     }
-    let ids = found.iter().filter_map(|number| traces.ids.get(number as usize));
-    Ok(ids.copied().collect())
+    Ok(found.iter().map(|trace| traces.id(trace)).collect())
 }
 
 fn find_parts_in_block(
@@ -174,13 +154,13 @@ fn find_parts_in_block(
     rows: &mut BlockRows<'_>,
     candidate: &BlockWithTraces,
     traces: &NumberedTraces,
-) -> Result<Vec<TracePart>, StorageError> {
-    let is_in_extent = |trace: &u32| query.is_in_extent(candidate.block.epoch(), traces.hashes.hash(*trace));
+) -> Result<Vec<TraceFragment>, StorageError> {
+    let is_in_extent = |trace: &u32| query.is_in_extent(candidate.block.epoch(), traces.hash(*trace));
     let mut parts = Vec::new();
     let Some(indexed) = &candidate.traces else {
         for (id, rows) in rows.traces(query.tenant())? {
             if let Some(trace) = traces.number(&id, id.hash()).filter(is_in_extent) {
-                parts.push(TracePart { trace, rows });
+                parts.push(TraceFragment { trace, rows });
             }
         }
         return Ok(parts);
@@ -189,13 +169,10 @@ fn find_parts_in_block(
     indexed.sort_unstable();
     indexed.dedup();
     for trace in indexed.into_iter().filter(is_in_extent) {
-        let Some(id) = traces.ids.get(trace as usize) else {
-            continue;
-        };
-        let found = rows.trace_rows(query.tenant(), *id)?;
+        let found = rows.trace_rows(query.tenant(), traces.id(trace))?;
         if let (Some(first), Some(last)) = (found.first(), found.last()) {
             let rows = *first..last + 1;
-            parts.push(TracePart { trace, rows });
+            parts.push(TraceFragment { trace, rows });
         }
     }
     Ok(parts)

@@ -6,11 +6,11 @@
 //! thousand candidates are not enough, the rest of the time range is processed in `slices`, so that memory usage does
 //! not grow with the range.
 //!
-//! `table` collects what is known about the candidates without loading them. `window` and `distant` find the blocks with
-//! their other spans, `locate` and `whole` their rows, and `columns` their roots and durations. `selector` evaluates them
-//! column by column, for `groups` and for `prefilter`. `batches` splits the remaining traces into batches that fit into
-//! memory, and `load` reads the columns that the conditions need. `pieces` splits a trace that does not fit.
-//! If few traces have the requested root, `rare_roots` finds them directly.
+//! `table` collects what is known about the candidates without loading them. `whole` and `distant` decide how far to
+//! search for their [fragments](super::fragments), `locate` finds their rows, and `columns` their roots and durations.
+//! `selector` evaluates them column by column, for `groups` and for `prefilter`. `batches` splits the remaining traces
+//! into batches that fit into memory, and `load` reads the columns that the conditions need. `pieces` splits a trace that
+//! does not fit. If few traces have the requested root, `rare_roots` finds them directly.
 
 mod batches;
 mod columns;
@@ -22,7 +22,6 @@ mod groups;
 mod load;
 mod locate;
 mod numbered_spans;
-mod numbered_traces;
 mod pieces;
 mod prefilter;
 mod rare_roots;
@@ -33,7 +32,6 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod whole;
-mod window;
 
 pub(super) use columns::NeededColumns;
 pub(super) use condition::{SourceTraces, SpanCondition};
@@ -44,13 +42,12 @@ pub(super) use rows::{RowLocation, TraceRows, read_unrestricted};
 pub(super) use selector::ColumnarSelector;
 pub(super) use slices::SourceSlice;
 pub(super) use table::TraceTable;
-pub(super) use window::TraceWindow;
 
-use self::numbered_traces::FoundTraces;
 use self::prefilter::TracePrefilter;
 use self::rare_roots::RootSearch;
 use self::table::TraceTableSpec;
 use super::filter::RowFilter;
+use super::fragments::{FoundTraces, TraceWindow};
 use super::query::LeafQuery;
 use super::search;
 use super::stream::LeafResultSender;

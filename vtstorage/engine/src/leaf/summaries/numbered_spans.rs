@@ -2,8 +2,9 @@
 //! spans are [`RowSet`]s of these numbers.
 
 use super::load::numbers_by_row;
-use super::locate::{SourceParts, TracePart};
+use super::locate::SourceParts;
 use super::table::TraceTable;
+use crate::leaf::fragments::TraceFragment;
 use crate::leaf::query::LeafQuery;
 use common_plan::query::SpanField;
 use std::ops::Range;
@@ -13,7 +14,7 @@ use vtstorage_format::rows::RowSet;
 /// The spans of a batch. Superseded rows have numbers too.
 pub(super) struct NumberedSpans {
     /// The traces as parts of a virtual source, whose rows are the span numbers.
-    pub(super) traces: Vec<TracePart>,
+    pub(super) traces: Vec<TraceFragment>,
     pub(super) sources: Vec<NumberedSource>,
     pub(super) count: u32,
 }
@@ -35,12 +36,12 @@ impl NumberedSpans {
             let rows = count..count + row_counts[trace as usize];
             next_spans.push(rows.start);
             count = rows.end;
-            traces.extend((!rows.is_empty()).then_some(TracePart { trace, rows }));
+            traces.extend((!rows.is_empty()).then_some(TraceFragment { trace, rows }));
         }
         let mut sources = Vec::new();
         for found in &table.sources {
-            let parts: Vec<TracePart> = found.within(numbers.clone()).cloned().collect();
-            let take_numbers = |part: &TracePart| {
+            let parts: Vec<TraceFragment> = found.within(numbers.clone()).cloned().collect();
+            let take_numbers = |part: &TraceFragment| {
                 let next = &mut next_spans[(part.trace - numbers.start) as usize];
                 std::mem::replace(next, *next + part.rows.len() as u32)
             };

@@ -1,8 +1,8 @@
 //! Finds the traces that satisfy a condition on their root directly, if they are few. Block statistics rule out most
 //! blocks for a rare root, whereas a trace table of all candidates would read each of them.
 
-use super::numbered_traces::FoundTraces;
 use crate::leaf::filter::RowFilter;
+use crate::leaf::fragments::FoundTraces;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::rows::ScanSource;
 use crate::leaf::scan;

@@ -3,10 +3,9 @@
 //! A slice is a set of sources and not a time range, so its size is bounded even if all blocks cover the same time. A
 //! trace with parts in several slices may be a candidate in each of them.
 
-use super::numbered_traces::FoundTraces;
 use super::table::{TraceTable, TraceTableSpec};
-use super::window::TraceWindow;
 use crate::leaf::fanout::map_in_parallel;
+use crate::leaf::fragments::{FoundTraces, TraceWindow};
 use crate::leaf::query::LeafQuery;
 use crate::leaf::rows::ScanSource;
 use crate::leaf::search::{self, BYTES_PER_ID, BYTES_PER_TRACE};

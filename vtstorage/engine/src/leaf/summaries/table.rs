@@ -2,9 +2,8 @@
 
 use super::columns::{NeededColumns, TraceColumns};
 use super::locate::{LocatedParts, trace_set};
-use super::numbered_traces::{FoundTraces, NumberedTraces};
 use super::whole::locate_traces;
-use super::window::TraceWindow;
+use crate::leaf::fragments::{FoundTraces, NumberedTraces, TraceWindow};
 use crate::leaf::query::LeafQuery;
 use crate::leaf::search::BYTES_PER_TRACE;
 use common_plan::contract::QueryContext;

@@ -3,11 +3,8 @@
 
 use super::distant;
 use super::load::load_nodes;
-use super::locate::{
-    LocatedParts, SourceParts, TracePart, append_row, map_sources, trace_set, traces_with, visible_rows,
-};
-use super::numbered_traces::NumberedTraces;
-use super::window::TraceWindow;
+use super::locate::{LocatedParts, SourceParts, map_sources, trace_set, traces_with, visible_rows};
+use crate::leaf::fragments::{NumberedTraces, TraceFragment, TraceWindow};
 use crate::leaf::query::LeafQuery;
 use crate::leaf::rows::ScanSource;
 use common_model::time::TimeRange;
@@ -91,9 +88,9 @@ fn remove_earlier_rows(
         let parts = found.read(query, |source| {
             let recent = recent_rows(query, source, &found.parts)?;
             let mut parts = Vec::new();
-            for TracePart { trace, rows } in found.parts.iter().cloned() {
+            for TraceFragment { trace, rows } in found.parts.iter().cloned() {
                 let kept = rows.filter(|row| kept_traces.contains(trace) || recent.contains(*row));
-                kept.for_each(|row| append_row(&mut parts, trace, row));
+                kept.for_each(|row| TraceFragment::append_row(&mut parts, trace, row));
             }
             Ok(parts)
         })?;
@@ -103,7 +100,7 @@ fn remove_earlier_rows(
 }
 
 /// Returns the rows of `parts` that start since the horizon, and are not superseded.
-fn recent_rows(query: &LeafQuery, source: &mut dyn RowSource, parts: &[TracePart]) -> Result<RowSet, StorageError> {
+fn recent_rows(query: &LeafQuery, source: &mut dyn RowSource, parts: &[TraceFragment]) -> Result<RowSet, StorageError> {
     let horizon = distant::horizon(query).time.0;
     let (first_start, _) = source.start_range();
     if first_start >= horizon {

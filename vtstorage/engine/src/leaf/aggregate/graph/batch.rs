@@ -9,7 +9,7 @@ use super::fragments::LoadedFragments;
 use super::join::FragmentJoin;
 use super::values::ValueInterner;
 use super::{CallSink, MEMORY_PURPOSE, RunningGraphQuery, SourceCalls, local, map_in_parallel};
-use crate::leaf::fragments::{FragmentSearch, TraceFragment, TraceHashes, fitting_prefix_len};
+use crate::leaf::fragments::{FragmentSearch, NumberedTraces, TraceFragment, fitting_prefix_len};
 use common_model::date::Date;
 use common_model::ids::TraceId;
 use common_model::invariant::DebugUnwrap;
@@ -70,7 +70,7 @@ impl BatchSource {
     fn counted_fragments(&self) -> impl Iterator<Item = &TraceFragment> {
         let is_counted = |fragment: &&TraceFragment| {
             let matching = self.matching.as_ref();
-            self.is_target && matching.is_none_or(|matching| matching.contains_any(&fragment.spans))
+            self.is_target && matching.is_none_or(|matching| matching.contains_any(&fragment.rows))
         };
         self.fragments.iter().filter(is_counted)
     }
@@ -81,7 +81,7 @@ pub(super) struct JoinBatch {
     /// The targets, followed by the other sources.
     sources: Vec<BatchSource>,
     target_count: usize,
-    traces: Arc<TraceHashes>,
+    traces: Arc<NumberedTraces>,
     /// For each trace, the number of spans to join. It is 0 if the trace is complete within one block, or not needed.
     split_spans: Vec<u32>,
     /// False once a block could not be read.
@@ -96,7 +96,7 @@ impl JoinBatch {
         mut sources: Vec<BatchSource>,
     ) -> Result<(), StorageError> {
         match &graph.sink {
-            CallSink::Totals(_) => add_cached_calls(graph, &mut sources, search.traces.len())?,
+            CallSink::Totals(_) => add_cached_calls(graph, &mut sources, search.traces.ids.len())?,
             CallSink::Rollup { partners, .. } => {
                 let blocks = sources.iter().filter_map(|source| source.block.clone());
                 (partners.lock()).extend(blocks.map(|block| ((block.day, block.id), block)));
@@ -106,7 +106,7 @@ impl JoinBatch {
         sources.sort_by_key(|source| !source.is_target);
         let batch = Self {
             graph: graph.clone(),
-            split_spans: count_split_spans(&sources, search.traces.len()),
+            split_spans: count_split_spans(&sources, search.traces.ids.len()),
             target_count: sources.partition_point(|source| source.is_target),
             sources,
             traces: search.traces.clone(),
@@ -162,7 +162,7 @@ impl JoinBatch {
         };
         let mut local = RowSet::empty(matching.row_count());
         for fragment in target.fragments.iter().filter(|fragment| !self.is_split(fragment)) {
-            local.insert_range(fragment.spans.clone());
+            local.insert_range(fragment.rows.clone());
         }
         local.intersect(matching);
         calls.is_complete = query.read_block(block, |rows| {
@@ -221,40 +221,19 @@ impl JoinBatch {
         trace_spans: usize,
         calls: &Arc<Vec<Mutex<SourceCalls>>>,
     ) -> Result<(), StorageError> {
-        let mut trace_id = None;
         for (index, (target, target_calls)) in self.sources.iter().zip(calls.iter()).enumerate() {
             let Some(fragment) = TraceFragment::within(&target.fragments, trace).first() else {
                 continue;
             };
             // Cached calls would also be used by queries that need exact ones, and would come without the warning.
             target_calls.lock().is_complete = false;
-            if trace_id.is_none() {
-                trace_id = self.trace_id(target, fragment)?;
-            }
-            if !self.is_too_large(fragment.spans.len()) {
-                self.join_sources(trace.clone(), index..index + 1, fragment.spans.len(), calls)?;
+            if !self.is_too_large(fragment.rows.len()) {
+                self.join_sources(trace.clone(), index..index + 1, fragment.rows.len(), calls)?;
             }
         }
-        if let Some(id) = trace_id {
-            let partial = self.graph.query.context.caveats();
-            partial.add_truncated_trace(id, trace_spans as u64);
-        }
+        let caveats = self.graph.query.context.caveats();
+        caveats.add_truncated_trace(self.traces.id(trace.start), trace_spans as u64);
         Ok(())
-    }
-
-    /// Returns the id of a fragment's trace, or `None` if its source cannot be read.
-    fn trace_id(&self, source: &BatchSource, fragment: &TraceFragment) -> Result<Option<TraceId>, StorageError> {
-        let query = &self.graph.query;
-        let Some(block) = &source.block else {
-            let mut rows = query.heads().flat_map(|head| &head.batch.rows);
-            let row = rows.find(|row| self.traces.number(row.hash) == Some(fragment.trace));
-            return Ok(row.map(|row| row.trace_id));
-        };
-        query.read_unrestricted_block(block, |rows| {
-            let mut traces = rows.traces(query.tenant())?.into_iter();
-            let found = traces.find(|(_, rows)| rows.contains(&fragment.spans.start));
-            Ok(found.map(|(id, _)| id))
-        })
     }
 
     /// Joins the fragments of `traces` in the `included` sources, which have so many spans.
@@ -323,7 +302,7 @@ impl JoinBatch {
         };
         let Some(block) = &source.block else {
             let is_joined = |trace: &u32| traces.contains(trace) && self.split_spans[*trace as usize] > 0;
-            let trace_number = |hash| self.traces.number(hash).filter(is_joined);
+            let trace_number = |id: &TraceId, hash| self.traces.number(id, hash).filter(is_joined);
             loaded.add_heads(&graph.query, trace_number, is_target)?;
             return Ok(loaded);
         };
@@ -379,7 +358,7 @@ fn count_split_spans(sources: &[BatchSource], trace_count: usize) -> Vec<u32> {
         for fragment in &source.fragments {
             let (spans, is_split) = &mut totals[fragment.trace as usize];
             *is_split |= *spans > 0 || source.block.is_none();
-            *spans = spans.saturating_add(fragment.spans.len() as u32);
+            *spans = spans.saturating_add(fragment.rows.len() as u32);
         }
     }
     let mut split_spans = vec![0; trace_count];

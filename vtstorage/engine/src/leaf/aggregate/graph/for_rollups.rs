@@ -65,7 +65,7 @@ pub(in crate::leaf::aggregate) fn calls_of_traces(
         };
         let mut matching = RowSet::empty(block.summary.rows);
         for fragment in &source.fragments {
-            matching.insert_range(fragment.spans.clone());
+            matching.insert_range(fragment.rows.clone());
         }
         if let Some(current) = query.view.current_rows_of_block(block) {
             matching.intersect(&current);

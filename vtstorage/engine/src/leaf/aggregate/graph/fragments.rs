@@ -5,7 +5,7 @@ use super::{RunningGraphQuery, shared_ids};
 use crate::leaf::aggregate::matched_rows::MatchedRows;
 use crate::leaf::fragments::TraceFragment;
 use crate::leaf::query::LeafQuery;
-use common_model::ids::{Epoch, SpanId};
+use common_model::ids::{Epoch, SpanId, TraceId};
 use common_model::invariant::DebugUnwrap;
 use common_model::span::dedup::SpanEnding;
 use common_model::span::parents::ParentRef;
@@ -70,7 +70,7 @@ impl LoadedFragments {
     ) -> Result<(), StorageError> {
         let mut rows_to_load = RowSet::empty(rows.row_count());
         for fragment in fragments {
-            rows_to_load.insert_range(fragment.spans.clone());
+            rows_to_load.insert_range(fragment.rows.clone());
         }
         // The ids of superseded rows are needed too, because a visible row may refer to one as its parent.
         let span_ids = shared_ids::load_span_ids(rows, &rows_to_load)?;
@@ -83,10 +83,10 @@ impl LoadedFragments {
         self.fragments.reserve_exact(fragments.len());
         let mut offset = 0;
         for fragment in fragments {
-            let fragment_ids = span_ids.get(offset..offset + fragment.spans.len()).unwrap_or_default();
-            offset += fragment.spans.len();
+            let fragment_ids = span_ids.get(offset..offset + fragment.rows.len()).unwrap_or_default();
+            offset += fragment.rows.len();
             let first = self.ids.len() as u32;
-            let spans = fragment.spans.clone().zip(fragment_ids);
+            let spans = fragment.rows.clone().zip(fragment_ids);
             for (row, span) in spans.filter(|(row, _)| rows_to_load.contains(*row)) {
                 let parent = match parent_offsets.get(row as usize) {
                     Some(parent_offset @ 1..) => fragment_ids.get(parent_offset as usize - 1),
@@ -99,7 +99,7 @@ impl LoadedFragments {
             }
             self.fragments.push(TraceFragment {
                 trace: fragment.trace,
-                spans: first..self.ids.len() as u32,
+                rows: first..self.ids.len() as u32,
             });
         }
         let link_rows = rows.non_parent_link_rows()?;
@@ -111,7 +111,7 @@ impl LoadedFragments {
     pub(super) fn add_heads(
         &mut self,
         query: &LeafQuery,
-        trace_number: impl Fn(u64) -> Option<u32>,
+        trace_number: impl Fn(&TraceId, u64) -> Option<u32>,
         is_target: bool,
     ) -> Result<(), StorageError> {
         for head in query.heads() {
@@ -119,22 +119,15 @@ impl LoadedFragments {
             let mut rows_to_load = RowSet::empty(rows.row_count());
             for (row_index, row) in (0..).zip(&head.batch.rows) {
                 let is_visible = rows.visible_rows().is_none_or(|within| within.contains(row_index));
-                let Some(trace) = trace_number(row.hash).filter(|_| is_visible) else {
+                let Some(trace) = trace_number(&row.trace_id, row.hash).filter(|_| is_visible) else {
                     continue;
                 };
                 rows_to_load.insert(row_index);
-                let position = self.ids.len() as u32;
+                TraceFragment::append_row(&mut self.fragments, trace, self.ids.len() as u32);
                 self.ids.push(SpanAndParentIds {
                     span: row.span_id,
                     parent: row.parent,
                 });
-                match self.fragments.last_mut() {
-                    Some(last) if last.trace == trace => last.spans.end += 1,
-                    _ => self.fragments.push(TraceFragment {
-                        trace,
-                        spans: position..position + 1,
-                    }),
-                }
             }
             if rows_to_load.is_empty() {
                 continue;

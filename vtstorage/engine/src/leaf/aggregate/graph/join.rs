@@ -96,7 +96,7 @@ impl FragmentJoin {
         trace.spans.clear();
         for (source, fragment) in fragments {
             let source = *source;
-            let positions = fragment.spans.clone();
+            let positions = fragment.rows.clone();
             trace
                 .spans
                 .extend(positions.map(|position| LoadedSpanRef { source, position }));

@@ -3,7 +3,7 @@
 
 use super::cache::{self, CachedValueKind};
 use super::{MEMORY_PURPOSE, map_in_parallel};
-use crate::leaf::fragments::{FragmentSearch, blocks_per_search};
+use crate::leaf::fragments::{FoundTraces, FragmentSearch, blocks_per_search};
 use crate::leaf::parts::BYTES_PER_LISTED_TRACE;
 use crate::leaf::query::LeafQuery;
 use common_model::ids::TraceId;
@@ -54,7 +54,7 @@ fn root_window(starts: TimeRange) -> TimeRange {
 
 /// True if the search has found a root of the trace in `window`.
 fn has_root(search: &FragmentSearch, id: TraceId, window: TimeRange) -> bool {
-    let trace = search.traces.number(id.hash());
+    let trace = search.traces.number(&id, id.hash());
     trace.is_some_and(|trace| search.has_root_in(trace, window))
 }
 
@@ -72,7 +72,8 @@ fn rootless_in_heads(query: &Arc<LeafQuery>, starts: &TimeRanges) -> Result<Hash
         }
     }
     if let Some(window) = all_starts.map(root_window) {
-        let mut search = FragmentSearch::new(query, traces.iter().map(TraceId::hash).collect())?;
+        let ids = traces.iter().copied().collect();
+        let mut search = FragmentSearch::new(query, vec![FoundTraces { ids, origin: None }])?;
         search.search_window(window)?;
         traces.retain(|id| !has_root(&search, *id, window));
     }
@@ -98,9 +99,12 @@ fn rootless_in_blocks(
     }
     let shared = query.clone();
     let open = map_in_parallel(query, uncached.clone(), move |block| open_traces(&shared, &block))?;
-    let hashes = open.iter().flatten().flatten().map(TraceId::hash);
+    let found = uncached.iter().zip(&open).map(|(block, ids)| FoundTraces {
+        ids: ids.clone().unwrap_or_default(),
+        origin: Some(block.clone()),
+    });
     // A root in the heads does not count, because the cache key does not cover them.
-    let mut search = FragmentSearch::in_blocks_only(query, hashes.collect())?;
+    let mut search = FragmentSearch::in_blocks_only(query, found.collect())?;
     let windows = uncached.iter().map(|block| root_window(block.summary.starts()));
     for window in TimeRange::disjoint_union(windows.collect()) {
         search.search_window(window)?;

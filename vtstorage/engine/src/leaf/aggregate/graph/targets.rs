@@ -132,7 +132,7 @@ fn select_matching(graph: &RunningGraphQuery, block: Arc<StoredBlock>) -> Result
         let Some(matching) = local::matching_rows(graph, &block, rows)? else {
             return Ok(None);
         };
-        let traces = WantedTraces::in_block(rows, &matching, query.plan.range.end)?;
+        let traces = WantedTraces::in_block(&block, rows, &matching, query.plan.range.end)?;
         let rows = Some((block.clone(), matching));
         Ok(traces.map(|traces| Target { rows, traces }))
     })
@@ -146,7 +146,7 @@ fn select_orphans(graph: &RunningGraphQuery, block: Arc<StoredBlock>) -> Result<
             return Ok(None);
         };
         rows.retain_visible(&mut orphans);
-        let traces = WantedTraces::in_block(rows, &orphans, UnixNanos::MAX)?;
+        let traces = WantedTraces::in_block(&block, rows, &orphans, UnixNanos::MAX)?;
         let rows = Some((block.clone(), orphans));
         Ok(traces.map(|traces| Target { rows, traces }))
     })

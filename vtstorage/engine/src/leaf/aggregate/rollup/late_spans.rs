@@ -7,10 +7,11 @@
 use crate::leaf::aggregate::graph::calls_of_traces;
 use crate::leaf::fanout::map_in_parallel;
 use crate::leaf::filter::FieldBound;
-use crate::leaf::fragments::{FragmentSearch, WantedTraces, blocks_per_search, with_margin};
+use crate::leaf::fragments::{FoundTraces, FragmentSearch, WantedTraces, blocks_per_search, with_margin};
 use crate::leaf::query::LeafQuery;
 use crate::store::{Rollup, RollupIndex};
 use common_cluster::SlotSet;
+use common_model::ids::TraceId;
 use common_model::span::sampling::SamplingRules;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{PlanOptions, QueryError};
@@ -141,8 +142,8 @@ struct LateSpanCheck<'i> {
     late_spans: LateSpans,
 }
 
-/// A block of a rollup, and the hashes of its traces that have late spans.
-type TouchedBlock = (Arc<StoredBlock>, Vec<u64>);
+/// A block of a rollup, and its traces that have late spans.
+type TouchedBlock = (Arc<StoredBlock>, Vec<TraceId>);
 
 /// The traces of a new block, or of the heads, that may have spans in a rollup.
 struct LateTraces {
@@ -165,24 +166,24 @@ impl LateSpanCheck<'_> {
         let mut effects = LateEffects::new();
         let touched = self.touched_traces(&new_blocks)?;
         let mut correctable = Vec::new();
-        let mut hashes = Vec::new();
+        let mut traces = Vec::new();
         for rollup in self.rollups {
             let of_blocks = rollup.scope.blocks.keys();
             let of_rollup = touched.iter().filter(|(block, _)| of_blocks.contains(key_of(block)));
-            let of_rollup: Vec<u64> = of_rollup.flat_map(|(_, hashes)| hashes).copied().collect();
+            let of_rollup: Vec<TraceId> = of_rollup.flat_map(|(_, traces)| traces).copied().collect();
             if is_partner_replaced(self.index, rollup, &new_blocks) || self.are_too_many(rollup, of_rollup.len()) {
                 effects.insert(rollup.number, LateEffect::Outdated);
             } else if !of_rollup.is_empty() {
                 correctable.push(*rollup);
-                hashes.extend(of_rollup);
+                traces.extend(of_rollup);
             }
         }
         let starts = touched.iter().map(|(block, _)| block.summary.starts());
         let window = starts.reduce(TimeRange::hull).map_or(TimeRange::ALL, with_margin);
-        hashes.sort_unstable();
-        hashes.dedup();
-        for hashes in hashes.chunks(TRACES_PER_JOIN) {
-            self.compare_calls(&correctable, hashes, window, &mut effects)?;
+        traces.sort_by_cached_key(|id| (id.hash(), *id));
+        traces.dedup();
+        for traces in traces.chunks(TRACES_PER_JOIN) {
+            self.compare_calls(&correctable, traces, window, &mut effects)?;
         }
         Ok(effects)
     }
@@ -267,8 +268,8 @@ impl LateSpanCheck<'_> {
         let mut windows = Vec::new();
         for LateTraces { traces, reach } in sources {
             let reach = self.extend_to_whole_rollups(*reach);
-            let looked_up = if traces.hashes.len() <= MAX_LOOKUPS {
-                &traces.hashes
+            let looked_up = if traces.all.ids.len() <= MAX_LOOKUPS {
+                &traces.all.ids
             } else {
                 windows.push(reach);
                 &traces.early
@@ -281,7 +282,8 @@ impl LateSpanCheck<'_> {
             // A parent can have children at any later time, for example after a message has waited in a queue.
             if !looked_up.is_empty() {
                 let later = TimeRange::new(since, UnixNanos::MAX);
-                let found = (query.index).blocks_of_traces_within(&query.view, query.tenant(), looked_up, later)?;
+                let hashes: Vec<u64> = looked_up.iter().map(TraceId::hash).collect();
+                let found = (query.index).blocks_of_traces_within(&query.view, query.tenant(), &hashes, later)?;
                 blocks.extend(
                     found
                         .into_iter()
@@ -297,16 +299,13 @@ impl LateSpanCheck<'_> {
         if blocks.is_empty() {
             return Ok(());
         }
-        let hashes = sources.iter().flat_map(|source| &source.traces.hashes);
-        let mut search = FragmentSearch::in_blocks_only(query, hashes.copied().collect())?;
+        let late = sources.iter().map(|source| source.traces.all.clone());
+        let mut search = FragmentSearch::in_blocks_only(query, late.collect())?;
         search.search_blocks(blocks)?;
         for found in search.blocks.values() {
-            let hashes = found
-                .fragments
-                .iter()
-                .map(|fragment| search.traces.hash(fragment.trace));
-            (query.context).reserve(found.fragments.len() * size_of::<u64>(), MEMORY_PURPOSE)?;
-            touched.push((found.block.clone(), hashes.collect()));
+            let traces = found.fragments.iter().map(|fragment| search.traces.id(fragment.trace));
+            (query.context).reserve(found.fragments.len() * size_of::<TraceId>(), MEMORY_PURPOSE)?;
+            touched.push((found.block.clone(), traces.collect()));
         }
         Ok(())
     }
@@ -322,13 +321,13 @@ impl LateSpanCheck<'_> {
     fn compare_calls(
         &self,
         rollups: &[&Rollup],
-        hashes: &[u64],
+        traces: &[TraceId],
         window: TimeRange,
         effects: &mut LateEffects,
     ) -> Result<(), StorageError> {
         let query = &self.query;
-        let mut search = FragmentSearch::new(query, hashes.to_vec())?;
-        search.look_up(hashes, window)?;
+        let mut search = FragmentSearch::new(query, FoundTraces::anywhere(traces))?;
+        search.look_up(&Vec::from_iter(0..search.traces.len()), window)?;
         let targets = blocks_of_all(rollups);
 
         let is_seen = |block: Option<&StoredBlock>| block.is_some_and(|block| !self.is_unseen(block));
@@ -380,7 +379,7 @@ fn blocks_with_same_traces(search: &FragmentSearch, key: BlockKey) -> Vec<Arc<St
 /// Returns the traces in the extent with a span that starts by `horizon`.
 fn late_traces_of_block(
     query: &LeafQuery,
-    block: &StoredBlock,
+    block: &Arc<StoredBlock>,
     horizon: UnixNanos,
 ) -> Result<Option<LateTraces>, StorageError> {
     let is_late = FieldBound {
@@ -392,7 +391,7 @@ fn late_traces_of_block(
         let Some(rows) = query.filter.select(source, query.tenant(), &[is_late])? else {
             return Ok(None);
         };
-        let traces = WantedTraces::in_block(source, &rows, horizon)?;
+        let traces = WantedTraces::in_block(block, source, &rows, horizon)?;
         Ok(traces.map(|traces| LateTraces::new(traces, block.summary.max_duration)))
     })
 }

@@ -1,17 +1,19 @@
 //! Tests that joined blocks spare queries the index, and that no way in which a trace is split changes a result.
 
 use super::roots::{canonical_string, expected};
-use super::slices::{HOUR, count, descendants, longer_than, run_query, span};
+use super::slices::{self, HOUR, count, descendants, longer_than, run_query};
 use crate::leaf::query::{LeafQuery, TraceIndex};
 use crate::leaf::tests::POOL;
 use crate::store::testing::{join_all_blocks, noon, open, restore_adjacency, stop_merges, write_spans};
 use crate::store::{BlockFinder, Engine, StoreView};
 use common_model::ids::TenantId;
-use common_model::span::Span;
+use common_model::span::{Resource, Span, SpanKind};
 use common_model::time::{TimeRange, UnixNanos};
+use common_model::value::Attribute;
 use common_plan::contract::QueryContext;
+use common_plan::query::graph::ServiceGraphQuery;
 use common_plan::query::traces::SpanGroupKey;
-use common_plan::query::{QueryPlan, SpanExpr, SpanFilter, TraceField};
+use common_plan::query::{QueryPlan, QueryShape, SpanExpr, SpanFilter, TraceField};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use vtstorage_disk::error::StorageError;
@@ -86,22 +88,36 @@ impl TestStore {
             (count(Vec::new(), Vec::new()), longer_than(1)),
             (count(descendants("order", "pay"), Vec::new()), SpanFilter::All),
         ];
-        let lookups = queries.map(|(shape, filter)| {
-            let plan = QueryPlan {
-                tenant: TenantId(0),
-                range: TimeRange::new(UnixNanos(time(0)), UnixNanos(time(QUERIED_BLOCKS) - 1)),
-                filter,
-                shape,
-            };
-            let index = Arc::new(CountingIndex(self.engine.block_finder(), 0.into()));
-            let (context, view) = (QueryContext::unlimited(), self.engine.view());
-            let mut query = LeafQuery::new(plan.clone(), context, view, index.clone(), POOL.clone()).unwrap();
-            query.adjacency = index.0.adjacency();
-            let found = canonical_string(run_query(query).unwrap());
-            assert_eq!(found, expected(&plan, &self.spans), "{plan:?}");
-            index.1.load(Ordering::Relaxed)
-        });
+        let lookups = queries.map(|(shape, filter)| self.check_query(shape, filter));
         lookups.into_iter().max().unwrap()
+    }
+
+    fn check_query(&self, shape: QueryShape, filter: SpanFilter) -> usize {
+        let plan = QueryPlan {
+            tenant: TenantId(0),
+            range: TimeRange::new(UnixNanos(time(0)), UnixNanos(time(QUERIED_BLOCKS) - 1)),
+            filter,
+            shape,
+        };
+        let index = Arc::new(CountingIndex(self.engine.block_finder(), 0.into()));
+        let (context, view) = (QueryContext::unlimited(), self.engine.view());
+        let mut query = LeafQuery::new(plan.clone(), context, view, index.clone(), POOL.clone()).unwrap();
+        query.adjacency = index.0.adjacency();
+        let found = canonical_string(run_query(query).unwrap());
+        assert_eq!(found, expected(&plan, &self.spans), "{plan:?}");
+        index.1.load(Ordering::Relaxed)
+    }
+}
+
+/// Returns a server span of the service that has the span's name.
+fn span(trace: u64, id: u8, name: &str, start: u64) -> Span {
+    Span {
+        kind: SpanKind::SERVER,
+        resource: Arc::new(Resource {
+            attributes: vec![Attribute::new("service.name", name)],
+            ..Resource::default()
+        }),
+        ..slices::span(trace, id, name, start)
     }
 }
 
@@ -126,6 +142,16 @@ async fn only_scattered_traces_are_looked_up_once_their_blocks_are_joined() {
     assert_eq!(store.check_queries(), 0, "the new block is scanned");
     join_all_blocks(&store.engine);
     assert_eq!(store.check_queries(), 2);
+}
+
+#[tokio::test]
+async fn the_service_graph_needs_no_lookups_once_its_blocks_are_joined() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = TestStore::with_steady_traffic(dir.path()).await;
+    let graph = || QueryShape::ServiceGraph(ServiceGraphQuery::summary());
+    assert!(store.check_query(graph(), SpanFilter::All) > 0);
+    join_all_blocks(&store.engine);
+    assert_eq!(store.check_query(graph(), SpanFilter::All), 0);
 }
 
 #[tokio::test]

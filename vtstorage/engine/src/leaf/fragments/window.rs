@@ -29,10 +29,10 @@ const MIN_SEEKS: usize = 4;
 pub(in crate::leaf) struct TraceWindow(TimeRange);
 
 /// A block that may hold spans of some traces.
-pub(super) struct BlockWithTraces {
-    pub(super) block: Arc<StoredBlock>,
+pub(in crate::leaf) struct BlockWithTraces {
+    pub(in crate::leaf) block: Arc<StoredBlock>,
     /// The numbers of these traces, or `None` if it is cheaper to scan all trace ids of the block.
-    pub(super) traces: Option<Vec<u32>>,
+    pub(in crate::leaf) traces: Option<Vec<u32>>,
 }
 
 impl BlockWithTraces {
@@ -45,7 +45,7 @@ impl BlockWithTraces {
     }
 }
 
-pub(super) type FoundBlocks = BTreeMap<(Date, BlockId), BlockWithTraces>;
+pub(in crate::leaf) type FoundBlocks = BTreeMap<(Date, BlockId), BlockWithTraces>;
 
 /// A way to search a partition without looking up all traces.
 struct PartitionScan {
@@ -80,7 +80,7 @@ impl PartitionScan {
         let blocks = blocks.filter(|block| query.has_tenant_rows(block) && TraceWindow(starts).overlaps(block));
         let needs_lookup = |(trace, origin): &(u32, &u32)| {
             let near = neighborhoods.get(**origin as usize).and_then(Option::as_ref);
-            near.is_none_or(|near| near.is_scattered(traces.hashes.hash(*trace)))
+            near.is_none_or(|near| near.is_scattered(traces.hash(*trace)))
         };
         let lookups = (0..).zip(&traces.origin_indexes).filter(needs_lookup);
         Some(Self {
@@ -96,13 +96,13 @@ impl TraceWindow {
     }
 
     /// Returns the window in which nearly all traces with a span in `range` are complete.
-    pub(super) fn around(query: &LeafQuery, range: TimeRange) -> Self {
+    pub(in crate::leaf) fn around(query: &LeafQuery, range: TimeRange) -> Self {
         Self(query.max_trace_duration.map_or(TimeRange::ALL, |margin| {
             TimeRange::new(range.start.saturating_sub(margin), range.end.saturating_add(margin))
         }))
     }
 
-    pub(super) fn starts(self) -> TimeRange {
+    pub(in crate::leaf) fn starts(self) -> TimeRange {
         self.0
     }
 
@@ -129,7 +129,7 @@ impl TraceWindow {
     }
 
     /// Returns the blocks that overlap `starts`, which contains the window, and may hold spans of `traces`.
-    pub(super) fn search(
+    pub(in crate::leaf) fn search(
         self,
         query: &Arc<LeafQuery>,
         starts: TimeRange,
@@ -150,7 +150,7 @@ impl TraceWindow {
                 Some(scan) => scan.lookups.clone(),
                 None => (0..traces.len()).collect(),
             };
-            found.append(&mut look_up(query, starts, traces, lookups)?);
+            found.append(&mut look_up_blocks(query, starts, traces, lookups)?);
             for block in scan.iter().flat_map(|scan| &scan.blocks).cloned() {
                 found.insert((block.day, block.id), BlockWithTraces { block, traces: None });
             }
@@ -184,7 +184,7 @@ impl TraceWindow {
 }
 
 /// Returns the blocks that overlap `starts` and in which the index has the traces with these ascending `numbers`.
-pub(super) fn look_up(
+pub(in crate::leaf) fn look_up_blocks(
     query: &Arc<LeafQuery>,
     starts: TimeRange,
     traces: &Arc<NumberedTraces>,
@@ -197,7 +197,7 @@ pub(super) fn look_up(
     fanout::for_each(&query.pool, query.pool.threads(), lookups, move |lookup| {
         let (query, traces, found) = &shared;
         let chunk = numbers.chunks(TRACES_PER_LOOKUP).nth(lookup).unwrap_or_default();
-        let hashes: Vec<u64> = chunk.iter().map(|trace| traces.hashes.hash(*trace)).collect();
+        let hashes: Vec<u64> = chunk.iter().map(|trace| traces.hash(*trace)).collect();
         let indexed = (query.index).blocks_of_traces_within(&query.view, query.tenant(), &hashes, starts)?;
         let mut found = found.lock();
         for (trace, blocks) in chunk.iter().zip(indexed) {
