@@ -12,7 +12,7 @@ use std::sync::Arc;
 use tempfile::TempDir;
 
 /// The `vtctl` commands that a select node serves.
-const SELECT_COMMANDS: [&str; 3] = ["downsampling", "erase", "retention"];
+const SELECT_COMMANDS: [&str; 2] = ["downsampling", "erase"];
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Topology {

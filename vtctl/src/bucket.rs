@@ -58,8 +58,7 @@ pub(crate) async fn send(
     let (path, body) = match action {
         BucketAction::TakeOver => ("/cluster/bucket/take-over", json!(BucketActionRequest { dry_run })),
         BucketAction::Repair => ("/cluster/bucket/repair", json!(BucketActionRequest { dry_run })),
-        // Nodes of earlier releases know the field by this name only.
-        BucketAction::Discard { day } => ("/cluster/bucket", json!({ "repair": day, "dry_run": dry_run })),
+        BucketAction::Discard { day } => ("/cluster/bucket", json!({ "discard": day, "dry_run": dry_run })),
     };
     let body = body.to_string();
     let request = requests::post_with_timeout(client, addrs, (path, &body), dry_run, REQUEST_TIMEOUT);

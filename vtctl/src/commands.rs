@@ -581,7 +581,7 @@ fn parse_setting(text: &str) -> Result<Value, ArgumentError> {
             Err(_) => Err(ArgumentError::invalid(name, "must be a small whole number")),
         },
         Some((
-            name @ ("retention" | "transfer_rate" | "today" | "kept_from" | "bin" | "max_disk_space_usage_bytes"),
+            name @ ("retention" | "transfer_rate" | "today" | "kept_from" | "max_disk_space_usage_bytes"),
             value,
         )) => Ok(json!({ name: value })),
         _ => Err(ArgumentError::UnknownForm(
@@ -691,7 +691,6 @@ pub(crate) mod tests {
             ("remove a:1 b:1", "'b:1'"),
             ("repair", "<NODE>"),
             ("repair a:1 majority", "majority"),
-            ("repair majority a:1", "'a:1'"),
             ("reopen yesterday", "2026-12-20"),
             ("transfers stop", "'stop'"),
             ("settings retention", "retention=PERIOD"),

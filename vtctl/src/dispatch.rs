@@ -17,9 +17,8 @@ use super::usage::UsageArguments;
 use super::verdict::VerdictArguments;
 use clap_complete::Shell;
 use common_model::ids::TenantId;
-use common_server::api::membership::{ClusterRepairRequest, DrainRequest, NodeAdminRequest, NodeSelector};
+use common_server::api::membership::{DrainRequest, NodeSelector};
 use common_server::api::queries::CancelQueryRequest;
-use common_server::api::settings::{ClusterSettingsRequest, TrashAction};
 use common_server::api::tiering::ReopenRequest;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -114,30 +113,8 @@ impl CliRequest {
 pub(crate) struct AdminPost {
     pub(crate) path: &'static str,
     pub(crate) body: String,
-    /// Set if the change is hard to undo. The request is then applied only with `--yes`.
-    pub(crate) confirmation: Option<ConfirmationPrompt>,
-}
-
-/// How to describe the effect of an admin request that needs confirmation.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct ConfirmationPrompt {
-    /// Body of the dry run, sent to the request's path. The response has the description in its `effect` field.
-    pub(crate) dry_run_body: String,
-    /// Generic description, for nodes of an earlier release that have no dry run. `None` if a generic description is
-    /// not enough for the user to decide.
-    pub(crate) fallback_text: Option<String>,
-}
-
-impl ConfirmationPrompt {
-    /// Creates the prompt for an admin request with this body.
-    fn for_body(body: &Value, fallback_text: Option<String>) -> Self {
-        let mut dry_run_body = body.clone();
-        dry_run_body["dry_run"] = json!(true);
-        Self {
-            dry_run_body: dry_run_body.to_string(),
-            fallback_text,
-        }
-    }
+    /// Set if the change is hard to undo. Without `--yes`, this body is sent instead, and the response describes the effect.
+    pub(crate) dry_run_body: Option<String>,
 }
 
 /// Translates a command to its request. `default_name` is used for a new snapshot without a name. `tenant` is the id of
@@ -152,13 +129,13 @@ pub(crate) fn to_request(command: &CliCommand, tenant: Option<TenantId>, default
         CliCommand::TakeOver => CliRequest::TakeOver,
         CliCommand::Raft => CliRequest::GetJson("/cluster/raft"),
         CliCommand::Settings { change: None } => CliRequest::GetJson("/cluster/settings"),
-        CliCommand::Settings { change: Some(body) } => needing_confirmation("/cluster/settings", body, None),
+        CliCommand::Settings { change: Some(body) } => needing_confirmation("/cluster/settings", body),
         CliCommand::Tenants { changes, .. } => match tenant {
             None => CliRequest::GetJson("/cluster/tenants"),
             Some(id) => {
                 let tenant = ("tenant".to_owned(), id.to_string());
                 let body: Value = changes.iter().cloned().chain([tenant]).collect();
-                needing_confirmation("/cluster/tenants", &body, None)
+                needing_confirmation("/cluster/tenants", &body)
             }
         },
         CliCommand::Transfers { action } => match action {
@@ -173,33 +150,28 @@ pub(crate) fn to_request(command: &CliCommand, tenant: Option<TenantId>, default
             let body = NodeSelector { node: node.clone() };
             immediate("/cluster/join", json!(body).to_string())
         }
-        CliCommand::Drain { node, other_nodes } => drain(node, other_nodes),
-        CliCommand::Remove { node } => remove(node),
-        CliCommand::Repair { node } => repair(node),
+        CliCommand::Drain { node, other_nodes } => {
+            let body = DrainRequest {
+                node: node.clone(),
+                other_nodes: other_nodes.clone(),
+                dry_run: false,
+            };
+            needing_confirmation("/cluster/drain", &body)
+        }
+        CliCommand::Remove { node } => needing_confirmation("/cluster/remove", &json!({ "node": node })),
+        CliCommand::Repair { node } => needing_confirmation("/cluster/repair", &json!({ "node": node })),
         CliCommand::Bucket { action: None } => CliRequest::GetJson("/cluster/bucket"),
         CliCommand::Bucket { action: Some(action) } => CliRequest::Bucket(action.clone()),
-        CliCommand::UnsafeForceRecovery => {
-            let body = ClusterRepairRequest {
-                majority: true,
-                ..Default::default()
-            };
-            needing_confirmation("/cluster/repair", &body, None)
-        }
-        CliCommand::DiscardLostSpans => discard_lost_spans(),
-        CliCommand::DiscardTrash => {
-            let body = ClusterSettingsRequest {
-                bin: Some(TrashAction::Empty),
-                ..Default::default()
-            };
-            needing_confirmation("/cluster/settings", &body, None)
-        }
+        CliCommand::UnsafeForceRecovery => needing_confirmation("/cluster/repair", &json!({ "majority": true })),
+        CliCommand::DiscardLostSpans => needing_confirmation("/cluster/repair", &json!({ "accept_loss": true })),
+        CliCommand::DiscardTrash => needing_confirmation("/cluster/settings", &json!({ "bin": "empty" })),
         CliCommand::Reopen { day, until } => {
             let body = ReopenRequest {
                 from: day.map(|day| day.to_string()),
                 until: until.map(|day| day.to_string()),
                 dry_run: false,
             };
-            needing_confirmation("/cluster/reopen", &body, None)
+            needing_confirmation("/cluster/reopen", &body)
         }
         CliCommand::Queries { action } => match action {
             None => CliRequest::GetJson("/internal/queries"),
@@ -229,72 +201,22 @@ pub(crate) fn to_request(command: &CliCommand, tenant: Option<TenantId>, default
 }
 
 fn immediate(path: &'static str, body: String) -> CliRequest {
-    let confirmation = None;
     CliRequest::Admin(AdminPost {
         path,
         body,
-        confirmation,
+        dry_run_body: None,
     })
 }
 
-fn needing_confirmation(path: &'static str, body: &impl Serialize, fallback_text: Option<String>) -> CliRequest {
+fn needing_confirmation(path: &'static str, body: &impl Serialize) -> CliRequest {
     let body = json!(body);
+    let mut dry_run_body = body.clone();
+    dry_run_body["dry_run"] = json!(true);
     CliRequest::Admin(AdminPost {
         path,
         body: body.to_string(),
-        confirmation: Some(ConfirmationPrompt::for_body(&body, fallback_text)),
+        dry_run_body: Some(dry_run_body.to_string()),
     })
-}
-
-fn node_request(node: &str) -> NodeAdminRequest {
-    NodeAdminRequest {
-        node: node.to_owned(),
-        dry_run: false,
-    }
-}
-
-fn drain(node: &str, other_nodes: &[String]) -> CliRequest {
-    let fallback_text = format!(
-        "Node {node} will receive no new spans. All its spans will move to the other nodes, which need enough disk \
-         space for them. Then the node leaves the cluster. `vtctl cancel-drain {node}` stops this."
-    );
-    let body = DrainRequest {
-        node: node.to_owned(),
-        other_nodes: other_nodes.to_vec(),
-        dry_run: false,
-    };
-    // A release that cannot describe the effect cannot drain several nodes either.
-    needing_confirmation("/cluster/drain", &body, other_nodes.is_empty().then_some(fallback_text))
-}
-
-fn remove(node: &str) -> CliRequest {
-    let fallback_text = format!(
-        "Node {node} will be removed from the cluster permanently. If it still holds spans, it is drained first. Writes that \
-         it stores for other nodes are lost."
-    );
-    needing_confirmation("/cluster/remove", &node_request(node), Some(fallback_text))
-}
-
-fn discard_lost_spans() -> CliRequest {
-    let fallback_text =
-        "Spans of which all replicas are lost will be discarded. Results without them will count as complete.";
-    let body = ClusterRepairRequest {
-        accept_loss: true,
-        ..Default::default()
-    };
-    needing_confirmation("/cluster/repair", &body, Some(fallback_text.to_owned()))
-}
-
-fn repair(node: &str) -> CliRequest {
-    let fallback_text = format!(
-        "The cluster will no longer wait for node {node}: the other nodes will create new replicas of its spans now, \
-         without waiting for --cluster.repairAfter."
-    );
-    let body = ClusterRepairRequest {
-        node: Some(node.to_owned()),
-        ..Default::default()
-    };
-    needing_confirmation("/cluster/repair", &body, Some(fallback_text))
 }
 
 fn snapshot(action: &SnapshotAction, default_name: &str) -> CliRequest {
@@ -349,8 +271,16 @@ mod tests {
     #[test]
     fn irreversible_commands_need_confirmation() {
         for (line, path, body) in [
-            ("drain a b", "/cluster/drain", r#"{"node":"a","other_nodes":["b"]}"#),
-            ("drain a\"b", "/cluster/drain", r#"{"node":"a\"b"}"#),
+            (
+                "drain a b",
+                "/cluster/drain",
+                r#"{"dry_run":false,"node":"a","other_nodes":["b"]}"#,
+            ),
+            (
+                "drain a\"b",
+                "/cluster/drain",
+                r#"{"dry_run":false,"node":"a\"b","other_nodes":[]}"#,
+            ),
             ("remove n1:1", "/cluster/remove", r#"{"node":"n1:1"}"#),
             ("repair n1:1", "/cluster/repair", r#"{"node":"n1:1"}"#),
             ("discard-lost-spans", "/cluster/repair", r#"{"accept_loss":true}"#),
@@ -359,7 +289,7 @@ mod tests {
             (
                 "reopen 2026-12-01",
                 "/cluster/reopen",
-                r#"{"from":"2026-12-01","until":null}"#,
+                r#"{"dry_run":false,"from":"2026-12-01","until":null}"#,
             ),
             (
                 "settings replication_factor=3",
@@ -370,7 +300,7 @@ mod tests {
         ] {
             let post = admin_post_for(line);
             assert_eq!((post.path, post.body.as_str()), (path, body));
-            assert!(post.confirmation.is_some(), "{line}");
+            assert!(post.dry_run_body.is_some(), "{line}");
         }
     }
 
@@ -386,21 +316,21 @@ mod tests {
             ("queries end 7", "/internal/queries/end", r#"{"id":7}"#),
         ] {
             let body = body.to_owned();
-            let confirmation = None;
+            let dry_run_body = None;
             assert_eq!(
                 admin_post_for(line),
                 AdminPost {
                     path,
                     body,
-                    confirmation
+                    dry_run_body
                 }
             );
         }
     }
 
-    /// Only the node can validate a setting. Nodes of the first release reject `dry_run` itself, and apply nothing.
+    /// Only the node can validate a setting.
     #[test]
-    fn settings_are_previewed_by_a_dry_run_without_fallback() {
+    fn settings_are_previewed_by_a_dry_run() {
         for (line, body) in [
             (
                 "settings replication_factor=17",
@@ -411,15 +341,7 @@ mod tests {
                 r#"{"dry_run":true,"kept_from":"2030-01-01"}"#,
             ),
         ] {
-            let dry_run_body = body.to_owned();
-            let fallback_text = None;
-            assert_eq!(
-                admin_post_for(line).confirmation,
-                Some(ConfirmationPrompt {
-                    dry_run_body,
-                    fallback_text
-                })
-            );
+            assert_eq!(admin_post_for(line).dry_run_body.as_deref(), Some(body));
         }
     }
 

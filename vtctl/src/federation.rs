@@ -19,7 +19,7 @@ pub(crate) async fn find_members(client: &NodeHttpClient, addrs: &[String]) -> V
     members.ok().flatten().unwrap_or_default()
 }
 
-/// Returns no members for a node of a release without federation.
+/// Returns no members if the request fails.
 pub(crate) async fn fetch_members(client: &NodeHttpClient, addrs: &[String]) -> Vec<FederationMemberStatus> {
     let body = requests::get(client, addrs, FEDERATION_STATUS_PATH).await;
     let status = serde_json::from_str::<FederationStatusResponse>(&body.unwrap_or_default());

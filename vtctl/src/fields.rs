@@ -1,7 +1,6 @@
 //! Labels, order and formatting of response fields. Unlisted fields, such as those of a later release, come last.
 
 use common_model::date::Date;
-use std::io::IsTerminal as _;
 
 /// The most important fields first. Nested fields are ordered by their own names.
 const FIELD_ORDER: &[&str] = &[
@@ -128,7 +127,7 @@ const FIELD_ORDER: &[&str] = &[
     "waited_for_client_seconds",
     "waited_for_memory_seconds",
     "query",
-    // Scripts address the columns of `vtctl members` by position, so new columns go after the released ones.
+    // Scripts address the columns of `vtctl members` by position, so new columns go last.
     "crowded",
 ];
 
@@ -148,7 +147,7 @@ const QUORUM_FIELDS: &[&str] = &[
     "parts_to_repair",
 ];
 
-/// Pairs of a released JSON field name and the standard term that tables show for it.
+/// Pairs of a JSON field name and the standard term that tables show for it.
 const LABELS: &[(&str, &str)] = &[
     ("accept", "confirm"),
     ("bin", "trash"),
@@ -164,35 +163,6 @@ const LABELS: &[(&str, &str)] = &[
     ("waited_for_place_seconds", "waited_in_queue_seconds"),
     ("waiting", "pending_changes"),
 ];
-
-/// Which labels a field gets if its standard term differs from its JSON name.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum LabelStyle {
-    Standard,
-    /// The field appears under both. Scripts for 0.4.0 look for the JSON name, and later ones for the standard term.
-    Both,
-}
-
-impl LabelStyle {
-    pub(crate) fn for_stdout() -> Self {
-        // Unit tests must not depend on where their output goes.
-        if cfg!(test) || std::io::stdout().is_terminal() {
-            Self::Standard
-        } else {
-            Self::Both
-        }
-    }
-
-    /// Returns the labels of a field, the standard one first.
-    pub(crate) fn labels(self, path: &str) -> Vec<String> {
-        self.choose(&label(path), path)
-    }
-
-    pub(crate) fn choose(self, standard: &str, earlier: &str) -> Vec<String> {
-        let earlier = (self == Self::Both && earlier != standard).then_some(earlier);
-        std::iter::once(standard).chain(earlier).map(str::to_owned).collect()
-    }
-}
 
 /// Returns the label of a field. The names of nested fields are joined by dots.
 pub(crate) fn label(path: &str) -> String {

@@ -124,7 +124,7 @@ pub(crate) fn normalize_dashes(command: &Command, arguments: impl Iterator<Item 
 }
 
 /// Reorders a command line: the binary's name, the flags of `command`, the positional words, and then the flags of
-/// subcommands. Former command names are replaced.
+/// subcommands.
 ///
 /// clap's global flags cannot be used, because they are validated for each subcommand separately: `--username` before a
 /// subcommand would miss `--passwordFile` after it, and a second `--addr` would replace the first.
@@ -158,7 +158,6 @@ pub(crate) fn reorder_arguments(command: &Command, line: Vec<OsString>) -> Vec<O
             return flags;
         }
     }
-    super::aliases::replace_former_name(&mut words);
     // `--` goes after the subcommands, because clap does not look for subcommands after it.
     let plain = words.iter().take_while(|word| !looks_like_flag(word)).count();
     let escaped_words = words.split_off(plain);

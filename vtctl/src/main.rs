@@ -2,7 +2,6 @@
 //! without their own response types print whatever JSON the node returns as tables.
 
 mod alert_preview;
-mod aliases;
 mod archive;
 mod argument_error;
 mod backup;
@@ -23,7 +22,6 @@ mod import;
 mod local_server;
 mod login;
 mod mask;
-mod ordered_json;
 mod output_help;
 mod prepare_stop;
 mod requests;
@@ -42,14 +40,11 @@ use bucket::BucketAction;
 use commands::{CliArguments, CliCommand};
 use common_model::ids::TenantId;
 use common_server::api::admin::AdminEffectResponse;
-use common_server::api::legacy_errors;
 use connection::{ConnectionError, NodeHttpClient};
-use dispatch::{AdminPost, CliRequest, ConfirmationPrompt};
+use dispatch::{AdminPost, CliRequest};
 use escaped_output::EscapedOutput;
-use fields::LabelStyle;
 use health_check::LocalHealthCheck;
 use mask::MaskAction;
-use ordered_json::OrderedJson;
 use requests::NodeRequestError;
 use routing::NodeApi;
 use snapshots::{SnapshotCommandError, SnapshotOperation};
@@ -93,8 +88,6 @@ enum CliError {
     Export(#[from] export::ExportCommandError),
     #[error(transparent)]
     Import(#[from] import::ImportCommandError),
-    #[error(transparent)]
-    Usage(#[from] usage::UsageCommandError),
     #[error(transparent)]
     Downsampling(#[from] downsampling::DownsamplingCommandError),
     #[error("{0}\nNothing was changed. Run again with --yes to apply it.")]
@@ -329,12 +322,13 @@ async fn run_command(client: &NodeHttpClient, arguments: &CliArguments, out: &mu
         }
         CliRequest::Admin(AdminPost {
             path,
-            confirmation: Some(prompt),
+            dry_run_body: Some(body),
             ..
         }) if !arguments.yes => {
-            return Err(CliError::NotConfirmed(
-                preview_effect(client, addrs, path, prompt).await?,
-            ));
+            let response =
+                requests::post_with_timeout(client, addrs, (path, &body), true, requests::DEFAULT_TIMEOUT).await?;
+            let AdminEffectResponse { effect } = serde_json::from_str(&response)?;
+            return Err(CliError::NotConfirmed(effect));
         }
         CliRequest::Snapshots {
             warning: Some(warning), ..
@@ -373,25 +367,6 @@ async fn show_status(
         }
     }
     print(&federation::add_to_status(&storage, &members)?, arguments.json, out)
-}
-
-/// Returns a description of what an admin request would do, from a dry run.
-async fn preview_effect(
-    client: &NodeHttpClient,
-    addrs: &[String],
-    path: &str,
-    confirmation: ConfirmationPrompt,
-) -> Result<String, CliError> {
-    let response = requests::post_dry_run(client, addrs, path, &confirmation.dry_run_body).await;
-    match (response, confirmation.fallback_text) {
-        // The node runs an earlier release. It rejects unknown fields, so it has not applied the request.
-        (Err(NodeRequestError::Rejected { status, message, .. }), Some(fallback_text))
-            if legacy_errors::lacks_dry_run(status, &message) =>
-        {
-            Ok(fallback_text)
-        }
-        (response, _) => Ok(serde_json::from_str::<AdminEffectResponse>(&response?)?.effect),
-    }
 }
 
 async fn show_snapshots(
@@ -452,8 +427,7 @@ fn print(body: &str, as_json: bool, out: &mut impl Write) -> Result<(), CliError
     if as_json {
         writeln!(out, "{}", body.trim_end())?;
     } else {
-        let response: OrderedJson = serde_json::from_str(body)?;
-        write!(out, "{}", table::render(&response, LabelStyle::for_stdout()))?;
+        write!(out, "{}", table::render(&serde_json::from_str(body)?))?;
     }
     Ok(())
 }
@@ -573,12 +547,6 @@ mod tests {
             unknown.contains("neither the id") && !unknown.contains("--yes"),
             "{unknown}"
         );
-        // An earlier release has no dry run, so the generic description is printed.
-        let fallback_text = error_for(400, "unknown field `dry_run`, expected `node`");
-        assert!(
-            fallback_text.starts_with("Node 127.0.0.1:9 will be removed"),
-            "{fallback_text}"
-        );
     }
 
     #[test]
@@ -676,12 +644,9 @@ mod tests {
         let (addr, _) = mock_node(503, r#"{"error":"no cluster yet"}"#);
         let error = members(std::slice::from_ref(&addr), false).unwrap_err().to_string();
         assert_eq!(error, format!("{addr}: status 503: no cluster yet"));
-        let (addr, _) = mock_node(404, "unsupported path: /cluster/members");
+        let (addr, _) = mock_node_with_headers(404, "x-error-code: unknown_path\r\n", "unsupported path");
         let error = members(&[addr], false).unwrap_err().to_string();
         assert!(error.contains("not available on a vtsingle"), "{error}");
-        let (addr, _) = mock_node(400, "unknown field `dry_run`, expected `replication_factor`");
-        let error = members(&[addr], false).unwrap_err().to_string();
-        assert!(error.contains("earlier release") && error.contains("--yes"), "{error}");
         let (addr, _) = mock_node(200, "<html>");
         assert!(matches!(members(&[addr], false), Err(CliError::InvalidJson(_))));
         let addr = unreachable_addr();

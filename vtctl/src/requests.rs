@@ -3,7 +3,6 @@
 use super::connection::{HttpReply, NodeHttpClient};
 use common_base::config::Period;
 use common_base::error_code::ErrorCode;
-use common_server::api::legacy_errors;
 use common_server::reverse_proxy::BODY_LIMIT_ADVICE;
 use hyper::Method;
 use std::fmt::Write as _;
@@ -42,11 +41,8 @@ pub(crate) enum NodeRequestError {
     OutcomeUnknown(Box<NodeRequestError>),
 }
 
-fn advice(path: &str, status: u16, code: Option<ErrorCode>, message: &str) -> &'static str {
+fn advice(path: &str, status: u16, code: Option<ErrorCode>) -> &'static str {
     match code {
-        None if legacy_errors::lacks_dry_run(status, message) => {
-            " (the node runs an earlier release that cannot preview this change. Use --yes to apply it)"
-        }
         Some(ErrorCode::TlsRequired) => " (use --tlsCAFile, or --tls if the system trusts the node's certificate)",
         None if (300..400).contains(&status) => PROXY_ADVICE,
         None if status == 401 => {
@@ -54,14 +50,14 @@ fn advice(path: &str, status: u16, code: Option<ErrorCode>, message: &str) -> &'
         }
         Some(ErrorCode::AdminPermissionRequired) => " (the user needs the \"admin\" permission)",
         Some(ErrorCode::UnknownPath) if path == "/cluster/prepare_stop" => {
-            " (only a vtstorage of 0.6.0 or later has this command. Other components need no permission to stop)"
+            " (only a vtstorage has this command. Other components need no permission to stop)"
         }
         None if status == 404 && path == "/cluster/join" => {
             " (if the node has already left, give its address as --addr too)"
         }
         Some(ErrorCode::UnknownPath) if path.starts_with("/cluster/") => {
-            " (this command needs a vtstorage, default port 10491, of a release that supports it. Commands for members, slots, \
-             Raft and repair need a cluster and are not available on a vtsingle, and `status` needs vtsingle 0.5.0 or later)"
+            " (this command needs a vtstorage, default port 10491. Commands for members, slots, Raft and repair need a \
+             cluster and are not available on a vtsingle)"
         }
         _ => "",
     }
@@ -97,25 +93,6 @@ pub(crate) async fn get_with_timeout(
     send_with_failover(client, addrs, Method::GET, path, "", RequestEffect::ReadOnly, timeout).await
 }
 
-/// Like [`get`], but posts an admin request that is a dry run.
-pub(crate) async fn post_dry_run(
-    client: &NodeHttpClient,
-    addrs: &[String],
-    path: &str,
-    body: &str,
-) -> Result<String, NodeRequestError> {
-    send_with_failover(
-        client,
-        addrs,
-        Method::POST,
-        path,
-        body,
-        RequestEffect::ReadOnly,
-        DEFAULT_TIMEOUT,
-    )
-    .await
-}
-
 /// Returns the body of the first successful response to `POST path`. If a node receives the request but does not
 /// respond, no further node is tried: the first may have applied it, and it must not be applied twice.
 pub(crate) async fn post(
@@ -124,19 +101,10 @@ pub(crate) async fn post(
     path: &str,
     body: &str,
 ) -> Result<String, NodeRequestError> {
-    send_with_failover(
-        client,
-        addrs,
-        Method::POST,
-        path,
-        body,
-        RequestEffect::Mutating,
-        DEFAULT_TIMEOUT,
-    )
-    .await
+    post_with_timeout(client, addrs, (path, body), false, DEFAULT_TIMEOUT).await
 }
 
-/// Like [`post`], or like [`post_dry_run`] for a dry run, but with a custom timeout for slow requests.
+/// Like [`post`], but with a custom timeout. A dry run fails over like [`get`].
 pub(crate) async fn post_with_timeout(
     client: &NodeHttpClient,
     addrs: &[String],
@@ -150,6 +118,26 @@ pub(crate) async fn post_with_timeout(
         RequestEffect::Mutating
     };
     send_with_failover(client, addrs, Method::POST, path, body, effect, timeout).await
+}
+
+/// Like [`post`], but also a server error is final, because the node may have applied the request.
+pub(crate) async fn post_to_first_reachable(
+    client: &NodeHttpClient,
+    addrs: &[String],
+    (path, body): (&str, &str),
+    timeout: Duration,
+) -> Result<String, NodeRequestError> {
+    let mut last_error = NodeRequestError::NoAddress;
+    for addr in addrs {
+        match send(client, addr, Method::POST, path, body, timeout).await {
+            Err(error @ NodeRequestError::Unreachable { .. }) => last_error = error,
+            Err(error @ NodeRequestError::NoResponse { .. }) => {
+                return Err(NodeRequestError::OutcomeUnknown(error.into()));
+            }
+            response => return response,
+        }
+    }
+    Err(last_error)
 }
 
 /// Tries the nodes in order, until one succeeds or rejects the request with a 4xx status.
@@ -233,8 +221,8 @@ pub(crate) async fn send_for_reply(
             if status == 413 && (response.is_html || message.is_empty()) {
                 message = format!("the request is too large; {BODY_LIMIT_ADVICE}");
             }
-            let code = response.code.or_else(|| legacy_errors::infer_code(status, &message));
-            let advice = advice(path, status, code, &message);
+            let code = response.code;
+            let advice = advice(path, status, code);
             if let Some(hint) = response.hint {
                 message = format!("{message}. {hint}");
             }

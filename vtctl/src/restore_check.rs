@@ -27,14 +27,13 @@ enum RestoreCheckError {
     InvalidResponse(#[from] serde_json::Error),
 }
 
-/// The relevant fields in the status of a `vtsingle` or a storage node, of any release.
+/// The relevant fields in the status of a `vtsingle` or a storage node.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct NodeStatus {
     restore: Option<String>,
     /// Only a `vtsingle` has it.
     healthy: Option<bool>,
-    in_sync: Option<bool>,
     fully_replicated: Option<bool>,
     lost_slots: Option<usize>,
     reasons: Vec<String>,
@@ -55,7 +54,7 @@ struct ListedMember {
 impl NodeStatus {
     /// Rebalancing does not count, because the backup may have been made while it was paused.
     fn has_all_replicas(&self) -> bool {
-        self.fully_replicated.or(self.in_sync) == Some(true)
+        self.fully_replicated == Some(true)
     }
 
     /// True if waiting may improve the result of a restore.

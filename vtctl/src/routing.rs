@@ -55,7 +55,7 @@ impl NodeApi {
             Self::Insert => "Add the address of a running vtinsert (default port 10481) to --addr",
             Self::Select => {
                 "Add the address of a running vtselect (default port 10471) to --addr, or start the storage nodes with \
-                 --selectNode=HOST:PORT if their release has that flag"
+                 --selectNode=HOST:PORT"
             }
         }
     }
@@ -223,8 +223,8 @@ fn is_standalone_settings(body: &str) -> bool {
     settings.get("retention_seconds").is_some() && settings.get("replication_factor").is_none()
 }
 
-/// True if the flags show a vt component that does not serve `api`. False for the right component of an earlier
-/// release, which may lack the probed path.
+/// True if the flags show a vt component that does not serve `api`. False for the right component, to which a
+/// reverse proxy may not forward the probed path.
 fn is_other_component(flags: &str, api: NodeApi) -> bool {
     let stores = flag_value(flags, "storageDataPath").is_some();
     let selects = flag_value(flags, "search.maxTraces").is_some();

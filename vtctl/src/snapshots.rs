@@ -33,7 +33,7 @@ pub(crate) enum SnapshotOperation {
 #[derive(Clone, Copy, Debug)]
 enum SnapshotCall<'a> {
     Prepare { name: &'a str, backup_id: &'a str },
-    Create { name: &'a str, backup_id: Option<&'a str> },
+    Create { name: &'a str, backup_id: &'a str },
     List,
     Delete { name: &'a str },
 }
@@ -42,11 +42,7 @@ impl SnapshotCall<'_> {
     fn path(self) -> String {
         let action = match self {
             Self::Prepare { name, backup_id } => format!("prepare?name={name}&backup_id={backup_id}"),
-            Self::Create {
-                name,
-                backup_id: Some(backup_id),
-            } => format!("create?name={name}&backup_id={backup_id}"),
-            Self::Create { name, backup_id: None } => format!("create?name={name}"),
+            Self::Create { name, backup_id } => format!("create?name={name}&backup_id={backup_id}"),
             Self::List => "list".to_owned(),
             Self::Delete { name } => format!("delete?name={name}"),
         };
@@ -124,7 +120,7 @@ struct UnlistedMember {
     error: String,
 }
 
-/// The part of `/cluster/members` that is needed here. Nodes of other releases may lack other fields.
+/// The part of `/cluster/members` that is needed here.
 #[derive(Deserialize)]
 struct MemberListReply {
     members: Vec<MemberAddress>,
@@ -247,40 +243,15 @@ async fn create_once(
 ) -> Result<SnapshotReport, SnapshotCommandError> {
     let id = random_backup_id().map_err(SnapshotCommandError::Random)?;
     let prepared = send(members, SnapshotCall::Prepare { name, backup_id: &id }).await;
-    if prepared.iter().any(|(_, response)| cannot_prepare(response)) {
-        // A restore would reject a backup in which only some snapshots have the id.
-        return Ok(build_report(
-            name,
-            send(members, SnapshotCall::Create { name, backup_id: None }).await,
-        ));
-    }
     let (ready, mut responses): (MemberResponses, MemberResponses) =
         prepared.into_iter().partition(|(_, response)| response.is_ok());
     let ready: Vec<MemberAddress> = ready.into_iter().map(|(member, _)| member).collect();
-    responses.extend(
-        send(
-            &ready,
-            SnapshotCall::Create {
-                name,
-                backup_id: Some(&id),
-            },
-        )
-        .await,
-    );
+    responses.extend(send(&ready, SnapshotCall::Create { name, backup_id: &id }).await);
     responses.sort_by_key(|(responder, _)| members.iter().position(|member| member.id == responder.id));
     Ok(SnapshotReport {
         backup_id: Some(id),
         ..build_report(name, responses)
     })
-}
-
-/// True if the member runs an earlier release, which lacks the route. Its gRPC server may respond to unknown paths with
-/// an empty 200.
-fn cannot_prepare(response: &Result<String, NodeRequestError>) -> bool {
-    match response {
-        Ok(body) => body.is_empty(),
-        Err(error) => matches!(error, NodeRequestError::Rejected { status: 404, .. }),
-    }
 }
 
 fn random_backup_id() -> io::Result<String> {
@@ -389,7 +360,7 @@ fn build_entry(
     responding: &[MemberAddress],
     all_responded: bool,
 ) -> ClusterSnapshotEntry {
-    // Earlier releases do not record the members, so all current ones must have their snapshots.
+    // If the snapshots do not record the members, all current ones must have their snapshots.
     let recorded_ids = holders.iter().find_map(|(_, record)| record.members.as_ref());
     let expected: Vec<&MemberAddress> = responding
         .iter()
@@ -563,24 +534,6 @@ mod tests {
             expected.map(|call| format!("{call}?name=monday&backup_id={id}"))
         );
         assert_ne!(create_with(prepared, vec![created(7)]).0.backup_id, Some(id));
-    }
-
-    #[test]
-    fn no_snapshot_gets_a_backup_id_while_a_member_runs_an_earlier_release() {
-        let not_found: fn() -> MockResponse = || {
-            Err(NodeRequestError::Rejected {
-                addr: "b:1".to_owned(),
-                status: 404,
-                code: None,
-                message: String::new(),
-                advice: "",
-            })
-        };
-        for earlier_release in [not_found, || Ok(String::new())] {
-            let (done, requests) = create_with(earlier_release, vec![created(7)]);
-            assert_eq!(requests[2..], ["a create?name=monday", "b create?name=monday"]);
-            assert_eq!((done.failed_count(), done.backup_id), (0, None));
-        }
     }
 
     #[test]

@@ -1,9 +1,11 @@
 //! Renders a JSON response as human-readable text: fields become lines, and lists of records become tables. The order
 //! of fields does not depend on their values. Does no I/O.
 
-use super::fields::{LabelStyle, format_value, label, rank};
-use super::ordered_json::OrderedJson;
+use super::fields::{format_value, label, rank};
 use common_plan::query::natural_order::compare_natural;
+use indexmap::IndexMap;
+use serde::Deserialize;
+use serde_json::Value;
 use std::fmt::Write;
 
 /// Consecutive records that differ only in this field are merged into one row with a range.
@@ -18,23 +20,33 @@ const ADDRESS_FIELD: &str = "addr";
 /// Placeholder for a field that a record lacks.
 const MISSING_VALUE: &str = "-";
 
+/// A JSON value that preserves the order of object fields.
+#[derive(Deserialize)]
+#[serde(untagged)]
+pub(crate) enum OrderedJson {
+    List(Vec<OrderedJson>),
+    Object(IndexMap<String, OrderedJson>),
+    Scalar(Value),
+}
+
 /// Renders a whole response. Every line ends with a newline.
-pub(crate) fn render(response: &OrderedJson, style: LabelStyle) -> String {
+pub(crate) fn render(response: &OrderedJson) -> String {
     let mut out = String::new();
     match response {
-        OrderedJson::Object(fields) => render_fields(&mut out, fields, style),
-        OrderedJson::List(records) => render_table(&mut out, records, "", style),
-        OrderedJson::Scalar(text) => push_line(&mut out, text),
+        OrderedJson::Object(fields) => render_fields(&mut out, fields),
+        OrderedJson::List(records) => render_table(&mut out, records, ""),
+        OrderedJson::Scalar(_) => push_line(&mut out, &to_inline_string(response)),
     }
     out
 }
 
 /// Renders the scalar fields first, then each list of records as a table under its name.
-fn render_fields(out: &mut String, fields: &[(String, OrderedJson)], style: LabelStyle) {
-    let (tables, plain): (Vec<_>, Vec<_>) = fields.iter().partition(|(_, value)| is_table(value));
+fn render_fields(out: &mut String, fields: &IndexMap<String, OrderedJson>) {
     let mut flat = Vec::new();
-    for (name, value) in prefer_addresses(&plain) {
-        flatten(name, value, &mut flat);
+    for (name, value) in prefer_addresses(fields) {
+        if !is_table(value) {
+            flatten(name, value, &mut flat);
+        }
     }
     flat.sort_by_key(|(name, _)| {
         let mut parts = name.split('.').map(rank);
@@ -43,43 +55,41 @@ fn render_fields(out: &mut String, fields: &[(String, OrderedJson)], style: Labe
     let mut rows = Vec::new();
     for (name, text) in flat {
         let text = format_value(&name, &text);
-        for label in style.labels(&name) {
-            let names = std::iter::once(label).chain(std::iter::repeat(" ".to_owned()));
-            rows.extend(
-                names
-                    .zip(text.split('\n'))
-                    .map(|(name, line)| vec![name, line.to_owned()]),
-            );
-        }
+        let names = std::iter::once(label(&name)).chain(std::iter::repeat(" ".to_owned()));
+        rows.extend(
+            names
+                .zip(text.split('\n'))
+                .map(|(name, line)| vec![name, line.to_owned()]),
+        );
     }
     render_rows(out, &rows, "");
-    for (name, table) in tables {
-        for label in style.labels(name) {
-            if !out.is_empty() {
-                out.push('\n');
-            }
-            push_line(out, &label);
-            if let OrderedJson::List(records) = table {
-                render_table(out, records, "  ", style);
-            }
+    for (name, table) in fields.iter().filter(|(_, value)| is_table(value)) {
+        if !out.is_empty() {
+            out.push('\n');
+        }
+        push_line(out, &label(name));
+        if let OrderedJson::List(records) = table {
+            render_table(out, records, "  ");
         }
     }
 }
 
 /// Replaces node ids with addresses where the response has both (`leader_addr` for `leader`, and `out_of_sync_addrs`
 /// for `out_of_sync`).
-fn prefer_addresses<'f>(fields: &[&'f (String, OrderedJson)]) -> Vec<(&'f str, &'f OrderedJson)> {
-    let find_value = |name: String| fields.iter().find(|field| field.0 == name).map(|field| &field.1);
-    let addresses = |name: &str| find_value(format!("{name}_addr")).or_else(|| find_value(format!("{name}_addrs")));
-    let id_field_name = |name: &str| {
-        name.strip_suffix("_addr")
-            .or(name.strip_suffix("_addrs"))
-            .map(str::to_owned)
+fn prefer_addresses(fields: &IndexMap<String, OrderedJson>) -> Vec<(&str, &OrderedJson)> {
+    const SUFFIXES: [&str; 2] = ["_addr", "_addrs"];
+    let addresses = |name: &str| {
+        SUFFIXES
+            .iter()
+            .find_map(|suffix| fields.get(&format!("{name}{suffix}")))
     };
-    let is_address_of_id = |name: &str| id_field_name(name).is_some_and(|id| find_value(id).is_some());
-    let visible = fields.iter().filter(|field| !is_address_of_id(&field.0));
+    let is_address_of_id = |name: &str| {
+        let id = SUFFIXES.iter().find_map(|suffix| name.strip_suffix(*suffix));
+        id.is_some_and(|id| fields.contains_key(id))
+    };
+    let visible = fields.iter().filter(|(name, _)| !is_address_of_id(name));
     visible
-        .map(|field| (field.0.as_str(), addresses(&field.0).unwrap_or(&field.1)))
+        .map(|(name, value)| (name.as_str(), addresses(name).unwrap_or(value)))
         .collect()
 }
 
@@ -88,17 +98,10 @@ fn is_table(value: &OrderedJson) -> bool {
     matches!(value, OrderedJson::List(list) if !list.is_empty() && list.iter().all(is_record))
 }
 
-fn render_table(out: &mut String, records: &[OrderedJson], indent: &str, style: LabelStyle) {
+fn render_table(out: &mut String, records: &[OrderedJson], indent: &str) {
     let records: Vec<Vec<(String, String)>> = records.iter().map(cells).collect();
-    let mut columns = columns(&records);
-    let mut header: Vec<String> = columns.iter().map(|name| label(name)).collect();
-    // Repeated columns go last, so that no column changes its position.
-    let repeated: Vec<String> = columns
-        .iter()
-        .flat_map(|name| style.labels(name).into_iter().skip(1))
-        .collect();
-    header.extend(repeated.clone());
-    columns.extend(repeated);
+    let columns = columns(&records);
+    let header: Vec<String> = columns.iter().map(|name| label(name)).collect();
     let range_column = columns.iter().position(|column| column == RANGE_FIELD);
     let cell = |record: &[(String, String)], column: &String| {
         let found = record.iter().find(|(name, _)| name == column);
@@ -145,7 +148,7 @@ fn cells(record: &OrderedJson) -> Vec<(String, String)> {
     match record {
         OrderedJson::Object(fields) => {
             let cell =
-                |(name, value): &(String, OrderedJson)| (name.clone(), format_value(name, &to_inline_string(value)));
+                |(name, value): (&String, &OrderedJson)| (name.clone(), format_value(name, &to_inline_string(value)));
             fields.iter().map(cell).collect()
         }
         other => vec![(String::new(), to_inline_string(other))],
@@ -182,7 +185,7 @@ fn number(row: &[String], column_index: usize) -> Option<u64> {
 /// Flattens nested fields into dotted names, and joins lists into one string.
 fn flatten(name: &str, value: &OrderedJson, flat: &mut Vec<(String, String)>) {
     match value {
-        OrderedJson::Scalar(text) => flat.push((name.to_owned(), text.clone())),
+        OrderedJson::Scalar(_) => flat.push((name.to_owned(), to_inline_string(value))),
         OrderedJson::List(list) if list.is_empty() => flat.push((name.to_owned(), "none".to_owned())),
         OrderedJson::List(list) => {
             let separator = if SENTENCE_FIELDS.contains(&name) { "\n" } else { ", " };
@@ -206,7 +209,9 @@ fn flatten(name: &str, value: &OrderedJson, flat: &mut Vec<(String, String)>) {
 
 fn to_inline_string(value: &OrderedJson) -> String {
     match value {
-        OrderedJson::Scalar(text) => text.clone(),
+        OrderedJson::Scalar(Value::Null) => String::new(),
+        OrderedJson::Scalar(Value::String(text)) => text.clone(),
+        OrderedJson::Scalar(other) => other.to_string(),
         other => {
             let mut flat = Vec::new();
             flatten("", other, &mut flat);
@@ -250,15 +255,7 @@ mod tests {
     use super::*;
 
     fn rendered(json: &str) -> String {
-        render(&serde_json::from_str(json).unwrap(), LabelStyle::Standard)
-    }
-
-    #[test]
-    fn pipes_get_renamed_rows_tables_and_columns_under_both_labels() {
-        let response = serde_json::from_str(r#"{"has_majority": true, "bin": [{"mark": 1, "id": 2}]}"#).unwrap();
-        let table = "  stale  id  mark\n  1      2   1\n";
-        let expected = format!("has_quorum    true\nhas_majority  true\n\ntrash\n{table}\nbin\n{table}");
-        assert_eq!(render(&response, LabelStyle::Both), expected);
+        render(&serde_json::from_str(json).unwrap())
     }
 
     #[test]
@@ -303,7 +300,6 @@ warnings     none
 out_of_sync  s3:1
 ";
         assert_eq!(rendered(json), expected);
-        // An earlier release returns only ids.
         assert_eq!(rendered(r#"{"leader":"9f"}"#), "leader  9f\n");
         assert_eq!(rendered(r#"{"leader":null,"leader_addr":null}"#), "leader  unknown\n");
     }

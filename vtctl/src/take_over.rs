@@ -32,7 +32,6 @@ pub(crate) async fn run(client: &NodeHttpClient, addrs: &[String], is_confirmed:
     };
     match second {
         Ok(second) => {
-            // Nodes up to release 0.6.0 describe a dry run in the same words.
             report_progress("The takeover has finished.");
             Ok(format!("{first}\n{second}"))
         }

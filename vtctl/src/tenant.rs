@@ -44,7 +44,7 @@ pub(crate) enum TenantLookupError {
     Request(#[from] NodeRequestError),
     #[error("unexpected response: {0}")]
     Response(#[from] serde_json::Error),
-    #[error("the node has no tenant names (--tenant.config), or its release does not report them")]
+    #[error("the node has no tenant names (--tenant.config)")]
     NoNames,
 }
 

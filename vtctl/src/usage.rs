@@ -4,11 +4,9 @@ use super::connection::NodeHttpClient;
 use super::requests::{self, NodeRequestError, percent_encode};
 use super::table::render_rows;
 use super::tenant::TenantRef;
-use crate::fields::LabelStyle;
 use clap::Args;
 use common_model::date::Date;
 use common_server::api::usage::{DiskUsageSummary, UsageFigures, UsageResponse, UsageRowKey};
-use hyper::Method;
 use std::time::Duration;
 
 /// The first query that groups by a span attribute has to read blocks.
@@ -40,33 +38,13 @@ pub(crate) struct UsageArguments {
     limit: String,
 }
 
-/// Error of `vtctl usage`.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum UsageCommandError {
-    #[error(transparent)]
-    Request(#[from] NodeRequestError),
-    #[error("{0}. This command needs a running vtselect or vtsingle of a release that reports usage")]
-    WrongNode(NodeRequestError),
-}
-
 /// Returns the response of the first reachable node.
 pub(crate) async fn fetch(
     client: &NodeHttpClient,
     addrs: &[String],
     arguments: &UsageArguments,
-) -> Result<String, UsageCommandError> {
-    let path = arguments.path();
-    let mut last_error = NodeRequestError::NoAddress;
-    for addr in addrs {
-        match requests::send(client, addr, Method::GET, &path, "", REQUEST_TIMEOUT).await {
-            Err(error @ NodeRequestError::Unreachable { .. }) => last_error = error,
-            Err(error @ NodeRequestError::Rejected { status: 404, .. }) => {
-                return Err(UsageCommandError::WrongNode(error));
-            }
-            result => return Ok(result?),
-        }
-    }
-    Err(UsageCommandError::WrongNode(last_error))
+) -> Result<String, NodeRequestError> {
+    requests::get_with_timeout(client, addrs, &arguments.path(), REQUEST_TIMEOUT).await
 }
 
 impl UsageArguments {
@@ -170,11 +148,8 @@ fn disk_table(disk: &DiskUsageSummary, currency: Option<&str>) -> String {
         .iter()
         .map(|row| figures(row.bytes, row.monthly_cost))
         .collect();
-    let mut rows: Vec<LabeledFigures<'_>> = Vec::new();
-    for (row, figures) in disk.parts.iter().zip(&categories) {
-        let labels = LabelStyle::for_stdout().choose(part_label(&row.part), &row.part);
-        rows.extend(labels.into_iter().map(|label| (label, figures)));
-    }
+    let labels = disk.parts.iter().map(|row| part_label(&row.part).to_owned());
+    let rows: Vec<LabeledFigures<'_>> = labels.zip(&categories).collect();
     figures_table("disk", &rows, &figures(disk.bytes, disk.monthly_cost), currency)
 }
 

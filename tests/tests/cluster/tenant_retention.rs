@@ -210,7 +210,7 @@ impl TenantHarness {
     /// Empties the trash and waits until the nodes store only the retained spans, with this many replicas of each.
     fn assert_expired_spans_are_deleted(&self, nodes: &[&Server], replicas: u64) {
         eventually(|| {
-            self.run_admin_command("settings bin=empty");
+            self.run_admin_command("discard-trash");
             flush(nodes);
             let rows = nodes.iter().filter_map(|node| node.metric("vt_storage_rows"));
             let kept: u64 = [1, 7, 90].map(|days| self.spans_within(days)).iter().sum();
@@ -315,7 +315,7 @@ fn a_single_node_applies_tenant_retention_and_keeps_it_after_becoming_a_cluster(
     vtctl_json(&undo.split(' ').skip(1).collect::<Vec<_>>());
     eventually(|| store.check_span_count(1, 90));
     store.shorten_retentions();
-    store.run_admin_command("settings bin=empty");
+    store.run_admin_command("discard-trash");
     // Whenever a longer retention is accepted, data that was purged from the trash must not reappear.
     eventually(|| {
         let finished = vtctl(
@@ -378,7 +378,7 @@ fn a_cluster_applies_tenant_retention_while_nodes_crash_join_and_leave() {
     });
     eventually(|| ensure_eq("status", store.send(1, &[8, 90]).0, 200));
     store.shorten_retentions();
-    store.run_admin_command("settings bin=empty");
+    store.run_admin_command("discard-trash");
     cluster.storage[2].start_again();
     let drained = cluster.storage[1].http_addr().to_string();
     cluster.wait_in_sync();

@@ -217,7 +217,7 @@ fn without_yes_an_admin_command_shows_its_effect_or_why_it_is_rejected() {
         (["remove", "127.0.0.1:9"], "127.0.0.1:9 is neither"),
         (["repair", "1"], "1 is neither"),
         (["repair", &addr], "is not down: drain it instead"),
-        (["repair", "accept-loss"], "No spans are lost"),
+        (["discard-lost-spans", "--json"], "No spans are lost"),
         (["settings", "replication_factor=1"], "The replication factor will be 1"),
     ] {
         let finished = vtctl(&command, &variables);

@@ -44,8 +44,6 @@ pub(crate) enum BackupCommandError {
         code: Option<ErrorCode>,
         message: String,
     },
-    #[error("{0} runs a release without `vtctl backup`: upgrade it, or use `vtctl snapshot`")]
-    Unsupported(String),
     #[error("unexpected response from the storage node: {0}")]
     InvalidResponse(#[from] serde_json::Error),
     #[error("{0}Nothing was changed. Run again with --yes to apply it.")]

@@ -8,7 +8,6 @@ use common_server::api::admin::AdminEffectResponse;
 use common_server::api::backups::{
     BackupInfo, BackupListResult, BackupState, BackupTakeOverRequest, BackupTakeOverResult,
 };
-use common_server::api::legacy_errors;
 use serde_json::json;
 
 impl BackupCommand<'_> {
@@ -23,7 +22,6 @@ impl BackupCommand<'_> {
             effect,
             changes_nothing,
         } = self.run_on_any_node("take-over", &request).await?;
-        let changes_nothing = changes_nothing.unwrap_or_else(|| legacy_errors::take_over_changes_nothing(&effect));
         let text = format!("{effect}\n");
         if dry_run && !changes_nothing {
             return Err(BackupCommandError::NotConfirmed(text));
@@ -87,10 +85,9 @@ fn needs_first_backup(list: &BackupListResult) -> bool {
 fn has_no_location(error: &BackupCommandError) -> bool {
     matches!(
         error,
-        BackupCommandError::Unsupported(_)
-            | BackupCommandError::Request(NodeRequestError::Rejected {
-                code: Some(ErrorCode::BackupNotConfigured),
-                ..
-            })
+        BackupCommandError::Request(NodeRequestError::Rejected {
+            code: Some(ErrorCode::BackupNotConfigured),
+            ..
+        })
     )
 }

@@ -6,7 +6,6 @@ use crate::requests::{self, DEFAULT_TIMEOUT, NodeRequestError};
 use crate::usage::format_size;
 use common_base::error_code::ErrorCode;
 use common_server::api::backups::{BackupTaskId, BackupTaskStatus};
-use common_server::api::legacy_errors;
 use hyper::Method;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -27,23 +26,14 @@ pub(super) async fn run_task<T: DeserializeOwned>(
 ) -> Result<T, BackupCommandError> {
     let path = format!("/internal/backup/{operation}");
     let body = serde_json::to_string(request)?;
-    let task = match requests::send(client, addr, Method::POST, &path, &body, DEFAULT_TIMEOUT).await {
-        // The gRPC server of an earlier release may respond to unknown paths with an empty 200.
-        Ok(body) if !body.is_empty() => serde_json::from_str::<BackupTaskId>(&body)?,
-        Ok(_) | Err(NodeRequestError::Rejected { status: 404, .. }) => {
-            return Err(BackupCommandError::Unsupported(addr.to_owned()));
-        }
-        Err(error) => return Err(error.into()),
-    };
+    let response = requests::send(client, addr, Method::POST, &path, &body, DEFAULT_TIMEOUT).await?;
+    let task: BackupTaskId = serde_json::from_str(&response)?;
     let mut reported_at = Instant::now();
     loop {
         let status = poll(client, addr, &task).await?;
         if let Some(message) = status.error {
             let addr = addr.to_owned();
-            let code = match status.error_code {
-                Some(name) => ErrorCode::from_name(&name),
-                None => legacy_errors::infer_backup_task_code(&message),
-            };
+            let code = status.error_code.as_deref().and_then(ErrorCode::from_name);
             return Err(BackupCommandError::Task { addr, code, message });
         }
         if let Some(result) = status.result {

@@ -14,7 +14,6 @@ use common_server::api::retention_rules::{
     ALL_DAYS, DisableDownsamplingBody, DownsamplingResponse, PartitionActionBody, RetentionOverviewResponse,
     RulesTrialBody, SetRulesBody,
 };
-use hyper::Method;
 use responses::{write_overview, write_trial};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -108,8 +107,6 @@ impl DayOrAll {
 pub(crate) enum DownsamplingCommandError {
     #[error(transparent)]
     Request(#[from] NodeRequestError),
-    #[error("{0}. This command needs a running vtselect or vtsingle of a release that supports downsampling")]
-    WrongNode(NodeRequestError),
     #[error("{0}\nNothing was changed. Run again with {1}.")]
     NotConfirmed(String, &'static str),
     #[error("no retention rules are set")]
@@ -135,11 +132,11 @@ impl<W: Write> DownsamplingCommand<'_, W> {
     pub(crate) async fn run(mut self, arguments: &DownsamplingArguments) -> Result<(), DownsamplingCommandError> {
         match arguments.action.as_ref().unwrap_or(&DownsamplingSubcommand::Show) {
             DownsamplingSubcommand::Show => {
-                let response = self.call(Method::GET, "", "").await?;
+                let response = self.fetch_overview().await?;
                 self.print(&response, write_overview).map(drop)
             }
             DownsamplingSubcommand::Rules => {
-                let overview: RetentionOverviewResponse = serde_json::from_str(&self.call(Method::GET, "", "").await?)?;
+                let overview: RetentionOverviewResponse = serde_json::from_str(&self.fetch_overview().await?)?;
                 let text = overview.rules.ok_or(DownsamplingCommandError::NoRules)?.text;
                 if self.json {
                     Ok(writeln!(self.out, "{}", json!({ "rules": text }))?)
@@ -172,32 +169,8 @@ impl<W: Write> DownsamplingCommand<'_, W> {
         }
     }
 
-    /// Sends to the first reachable node. A request that may have been applied is not retried on another node.
-    async fn call(&self, method: Method, path: &str, body: &str) -> Result<String, DownsamplingCommandError> {
-        let is_read_only = matches!(path, "" | "/try");
-        let mut last_error = NodeRequestError::NoAddress;
-        for addr in self.addrs {
-            match requests::send(
-                self.client,
-                addr,
-                method.clone(),
-                &format!("{BASE_PATH}{path}"),
-                body,
-                REQUEST_TIMEOUT,
-            )
-            .await
-            {
-                Err(error @ NodeRequestError::Unreachable { .. }) => last_error = error,
-                Err(error @ NodeRequestError::NoResponse { .. }) if !is_read_only => {
-                    return Err(NodeRequestError::OutcomeUnknown(error.into()).into());
-                }
-                Err(error @ NodeRequestError::Rejected { status: 404, .. }) => {
-                    return Err(DownsamplingCommandError::WrongNode(error));
-                }
-                response => return Ok(response?),
-            }
-        }
-        Err(DownsamplingCommandError::WrongNode(last_error))
+    async fn fetch_overview(&self) -> Result<String, NodeRequestError> {
+        requests::get_with_timeout(self.client, self.addrs, BASE_PATH, REQUEST_TIMEOUT).await
     }
 
     fn print<T: DeserializeOwned>(
@@ -219,8 +192,11 @@ impl<W: Write> DownsamplingCommand<'_, W> {
             rules: rules.to_owned(),
             day: day.map(|day| day.to_string()),
         };
-        let response = self.call(Method::POST, "/try", &serde_json::to_string(&body)?).await;
-        response.map_err(|error| error.in_file(file))
+        let path = format!("{BASE_PATH}/try");
+        let body = serde_json::to_string(&body)?;
+        let response =
+            requests::post_with_timeout(self.client, self.addrs, (&path, &body), true, REQUEST_TIMEOUT).await;
+        response.map_err(|error| DownsamplingCommandError::from(error).in_file(file))
     }
 
     async fn set(&mut self, file: &Path, day: Option<Date>, force: bool) -> Result<(), DownsamplingCommandError> {
@@ -257,7 +233,9 @@ impl<W: Write> DownsamplingCommand<'_, W> {
         is_confirmed: bool,
     ) -> Result<(), DownsamplingCommandError> {
         let body = serde_json::to_string(&make_body(!is_confirmed))?;
-        let response = self.call(Method::POST, path, &body).await?;
+        let path = format!("{BASE_PATH}{path}");
+        let response =
+            requests::post_to_first_reachable(self.client, self.addrs, (&path, &body), REQUEST_TIMEOUT).await?;
         let DownsamplingResponse { effect, .. } = serde_json::from_str(&response)?;
         if is_confirmed {
             // The effect is the same text as that of a dry run.

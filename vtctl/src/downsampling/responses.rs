@@ -1,6 +1,5 @@
 //! The human-readable form of retention rules, partitions and trial results.
 
-use crate::fields::LabelStyle;
 use crate::usage::{format_money, format_size, format_table};
 use common_model::date::Date;
 use common_server::api::retention_rules::{
@@ -89,23 +88,7 @@ fn partition_table(overview: &RetentionOverviewResponse) -> String {
         rows.push(row(label, format_class(&subtotal.kept), &subtotal.size, String::new()));
     }
     rows.push(row("total".to_owned(), String::new(), &overview.total, String::new()));
-    if LabelStyle::for_stdout() == LabelStyle::Both {
-        append_earlier_classes(&mut rows);
-    }
     format_table(&rows)
-}
-
-/// Repeats the second column with the terms of 0.4.0, which its scripts search for.
-fn append_earlier_classes(rows: &mut [Vec<String>]) {
-    for row in rows {
-        let earlier = row.get(1).map(|class| {
-            class
-                .replace("full", "whole")
-                .replace("downsampled", "thinned")
-                .replace("kept", "class")
-        });
-        row.extend(earlier);
-    }
 }
 
 fn format_class(class: &PartitionStorageClass) -> String {

@@ -16,7 +16,6 @@ use common_server::api::erasure::{
     ErasureEstimate, ErasureProgressState, ErasureRequestsResponse, ErasureStatusResponse, NodeErasureStatus,
     UncoveredCopies,
 };
-use hyper::Method;
 use responses::{
     format_node, format_summary, is_failing, needs_takeover, waits_for_down_nodes, write_estimate, write_status,
 };
@@ -45,8 +44,6 @@ const ENTRIES_PER_REQUEST: usize = 8_000;
 pub(crate) enum EraseCommandError {
     #[error(transparent)]
     Request(#[from] NodeRequestError),
-    #[error("{0}. This command needs a vtselect or vtsingle of a release that supports erasure")]
-    WrongNode(NodeRequestError),
     #[error("{0}\nNothing was changed. Run again with {1}.")]
     NotConfirmed(&'static str, String),
     #[error("{0}")]
@@ -108,30 +105,9 @@ impl<W: Write> EraseCommand<'_, W> {
         Ok(requests::get(self.client, self.addrs, &format!("{BASE_PATH}{path}")).await?)
     }
 
-    /// Posts to the first reachable node. A request that may have been applied is not retried on another node.
     async fn post(&self, path: &str, body: &str) -> Result<String, EraseCommandError> {
         let path = format!("{BASE_PATH}{path}");
-        let mut last_error = NodeRequestError::NoAddress;
-        for addr in self.addrs {
-            match requests::send(self.client, addr, Method::POST, &path, body, REQUEST_TIMEOUT).await {
-                Err(error @ NodeRequestError::Unreachable { .. }) => last_error = error,
-                Err(error @ NodeRequestError::NoResponse { .. }) => {
-                    return Err(NodeRequestError::OutcomeUnknown(error.into()).into());
-                }
-                response => return Ok(response?),
-            }
-        }
-        Err(last_error.into())
-    }
-
-    /// Fetches the erasure requests so far. This also checks that the node supports erasure.
-    async fn fetch_requests(&self) -> Result<String, EraseCommandError> {
-        match self.get("").await {
-            Err(EraseCommandError::Request(error @ NodeRequestError::Rejected { status: 404, .. })) => {
-                Err(EraseCommandError::WrongNode(error))
-            }
-            response => response,
-        }
+        Ok(requests::post_to_first_reachable(self.client, self.addrs, (&path, body), REQUEST_TIMEOUT).await?)
     }
 
     fn print<T: DeserializeOwned>(
@@ -153,7 +129,7 @@ impl<W: Write> EraseCommand<'_, W> {
         let path = format!("{BASE_PATH}/{number}/uncovered");
         let uncovered = match requests::get_with_timeout(self.client, self.addrs, &path, REQUEST_TIMEOUT).await {
             Ok(uncovered) => serde_json::from_str(&uncovered)?,
-            // The request has ended, or the node runs an older release.
+            // The request has ended.
             Err(NodeRequestError::Rejected { status: 404, .. }) => UncoveredCopies::default(),
             Err(error) => {
                 print_status(&format!("Warning: other deployments were not checked: {error}"));
@@ -176,7 +152,7 @@ impl<W: Write> EraseCommand<'_, W> {
     }
 
     async fn list(&mut self) -> Result<(), EraseCommandError> {
-        let response = self.fetch_requests().await?;
+        let response = self.get("").await?;
         let ErasureRequestsResponse { orders, .. } = serde_json::from_str(&response)?;
         if self.json {
             writeln!(self.out, "{response}")?;
@@ -211,11 +187,6 @@ impl<W: Write> EraseCommand<'_, W> {
     }
 
     async fn erase_by_filter(&mut self, form: String, selection: &EraseSelection) -> Result<(), EraseCommandError> {
-        match self.fetch_requests().await {
-            // A node that only federates has no requests, but can count. Other causes also fail the count.
-            Ok(_) | Err(EraseCommandError::Request(NodeRequestError::Rejected { status: 502, .. })) => {}
-            Err(error) => return Err(error),
-        }
         let response = self.post("/count", &form).await?;
         let ErasureEstimate { counts, list, .. } = serde_json::from_str(&response)?;
         let count = counts.count;
@@ -319,7 +290,6 @@ impl<W: Write> EraseCommand<'_, W> {
                 "--yes".to_owned(),
             ));
         }
-        self.fetch_requests().await?;
         // Submit all parts before waiting, so that nodes can process them in one erasure pass.
         let mut submitted = Vec::new();
         for part in list.split(ENTRIES_PER_REQUEST) {
@@ -387,7 +357,7 @@ fn encode_form(selection: &EraseSelection, target: &ErasureTarget) -> Result<Str
     Ok(pairs.join("&"))
 }
 
-/// Converts ids on several lines to the comma-separated list that nodes of all releases expect. An empty entry between
+/// Converts ids on several lines to the comma-separated list that nodes expect. An empty entry between
 /// commas stays, so that the node rejects it: it is probably an unset variable in a script.
 fn join_trace_ids(text: &str) -> String {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());

@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn a_dry_run_without_matches_names_snapshots_and_backups() {
-        let response = r#"{"what":"traces","count":0,"traces":0,"spans":0,"examples":[],"list":"","away":[],
+        let response = r#"{"what":"traces","count":0,"traces":0,"spans":0,"entries":0,"examples":[],"list":"","away":[],
             "snapshots":[{"node":"a","name":"sunday"}],"backups":[{"name":"monday","stays_erased":true}],
             "backup_warnings":["not copied"]}"#;
         let mut out = Vec::new();
@@ -195,14 +195,14 @@ mod tests {
     }
 
     #[test]
-    fn responses_of_other_releases_are_printed() {
-        // An older release omits `needs_takeover`. A newer one may add fields and values.
+    fn responses_of_newer_releases_are_printed() {
+        // A newer release may add fields and values.
         let response = r#"{"number":7,"state":"paused","doors":"closed","tenant":"0:0","user":null,"priority":1,
-            "ordered_at":"2026-12-20T08:00:00Z","reason":"","what":"attribute","key":"k","level":"entity","count":2,
+            "ordered_at":"2026-12-20T08:00:00Z","reason":"","what":"attribute","key":"k","level":"entity","count":2,"entries":2,
             "traces":1,"spans":2,"first_day":null,"last_day":null,"filter_sha256":"","snapshots":[],"nodes":[
-            {"node":"a","state":"queued","blocks_done":0,"blocks":3,"error":null},
-            {"node":"b","state":"erasing","blocks_done":1,"blocks":3,"error":"disk full"},
-            {"node":"c","state":"away","blocks_done":0,"blocks":0,"error":null}]}"#;
+            {"node":"a","state":"queued","blocks_done":0,"blocks":3,"error":null,"needs_takeover":false},
+            {"node":"b","state":"erasing","blocks_done":1,"blocks":3,"error":"disk full","needs_takeover":false},
+            {"node":"c","state":"away","blocks_done":0,"blocks":0,"error":null,"needs_takeover":false}]}"#;
         let expected = r#"Request 7, 2026-12-20T08:00:00Z: the entity attribute "k" of 2 spans in 1 trace: paused
   a: queued
   b: erasing, 1 of 3 blocks (disk full)

@@ -64,8 +64,6 @@ enum ExportFormat {
 pub(crate) enum ExportCommandError {
     #[error(transparent)]
     Request(#[from] NodeRequestError),
-    #[error("{0}. This command needs a vtselect or vtsingle of a release that supports export")]
-    WrongNode(NodeRequestError),
     #[error("the response is not valid OTLP: {0}")]
     InvalidResponse(#[from] ProtobufError),
     #[error("{0:?}: {1}")]

@@ -88,9 +88,6 @@ impl<'a> DaySliceReader<'a> {
                 Err(NodeRequestError::Rejected { status: 422, .. }) if self.length > 1 => {
                     self.length = self.length.div_ceil(4)
                 }
-                Err(error @ NodeRequestError::Rejected { status: 404, .. }) => {
-                    return Err(ExportCommandError::WrongNode(error));
-                }
                 Err(error) if self.is_transient(&error) && failures < MAX_RETRIES => {
                     failures += 1;
                     // The query may have hit its time limit, so request a shorter slice.

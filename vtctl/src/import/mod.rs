@@ -35,7 +35,7 @@ use uploader::SpanUploader;
 pub(crate) enum ImportCommandError {
     #[error(transparent)]
     Request(#[from] NodeRequestError),
-    #[error("{0}. This command needs a vtinsert or vtsingle of a release that supports import")]
+    #[error("{0}. This command needs a vtinsert or vtsingle")]
     WrongNode(NodeRequestError),
     #[error("invalid response from the node: {0}")]
     InvalidResponse(#[from] serde_json::Error),

@@ -28,8 +28,6 @@ const REOPEN_DELAY: Duration = Duration::from_secs(1);
 struct ImportLimits {
     retention_start: UnixNanos,
     writable_start: UnixNanos,
-    /// Earlier releases cannot reopen cold partitions, and omit it.
-    #[serde(default)]
     cold_end: UnixNanos,
     keeps_weights: bool,
     max_request_bytes: usize,

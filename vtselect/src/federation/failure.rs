@@ -2,20 +2,18 @@
 
 use super::client::{RemoteClient, TransportError};
 use super::protocol::SILENCE_TIMEOUT;
-use axum::body::to_bytes;
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
 use common_base::error_code::ErrorCode;
 use common_plan::contract::QueryError;
-use common_server::api::legacy_errors;
 use common_server::reverse_proxy::BODY_LIMIT_ADVICE;
 use tokio::time::timeout;
 
 /// The limit for responses other than results.
 pub(super) const MAX_TEXT_BYTES: usize = 64 << 10;
 
-/// Every vtselect and vtsingle serves it without credentials, also in releases without federation.
+/// Every vtselect and vtsingle serves it without credentials.
 const QUERY_NODE_PATH: &str = "/select/ui/session";
 
 /// Query clients see the messages, so they contain neither addresses nor text from an unknown server.
@@ -77,8 +75,6 @@ impl MemberFailure {
     pub(super) async fn from_response(response: Response, client: &RemoteClient) -> Self {
         let status = response.status().as_u16();
         let code = ErrorCode::from_headers(response.headers());
-        let body = to_bytes(response.into_body(), MAX_TEXT_BYTES).await.unwrap_or_default();
-        let code = code.or_else(|| legacy_errors::infer_code(status, &String::from_utf8_lossy(&body)));
         match status {
             _ if code == Some(ErrorCode::TlsRequired) => Self::TlsRequired,
             300..=399 => Self::Redirect(status),

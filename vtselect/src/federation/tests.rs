@@ -273,11 +273,6 @@ async fn a_rejected_query_is_explained_and_does_not_affect_later_ones() {
         (deny("erasure_plan_denied"), MemberFailure::ErasureDenied),
         (deny("admin_permission_required"), MemberFailure::WrongComponent(403)),
         (deny("permission_denied"), MemberFailure::NoFederation),
-        // Release 0.4.0 sends no codes.
-        (
-            respond(403, "the user has no permission to select"),
-            MemberFailure::NoFederation,
-        ),
         (respond(403, "denied by a proxy"), MemberFailure::Status(403)),
         (respond(413, "<html>"), MemberFailure::PlanTooLarge),
         (respond(404, ""), MemberFailure::WrongComponent(404)),

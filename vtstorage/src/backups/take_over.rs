@@ -158,7 +158,7 @@ impl BackupService {
             let effect = format!("{reason}, so there is nothing to take over.{erasures}");
             return Ok(BackupTakeOverResult {
                 effect,
-                changes_nothing: Some(erasures.is_empty()),
+                changes_nothing: erasures.is_empty(),
             });
         }
         let Some(target) = target.filter(|target| foreign_owners.values().any(|owner| owner == target)) else {
@@ -189,7 +189,7 @@ impl BackupService {
         };
         Ok(BackupTakeOverResult {
             effect,
-            changes_nothing: Some(false),
+            changes_nothing: false,
         })
     }
 

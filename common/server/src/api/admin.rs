@@ -16,8 +16,3 @@ pub struct AdminEffectResponse {
     /// The description, for an operator to read.
     pub effect: String,
 }
-
-/// Requests omit flags that are false, because nodes of earlier releases reject fields that they do not know.
-pub(super) fn is_false(flag: &bool) -> bool {
-    !flag
-}

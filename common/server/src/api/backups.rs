@@ -90,8 +90,8 @@ pub struct BackupTaskStatus {
 pub struct BackupTakeOverResult {
     /// The description, for an operator to read.
     pub effect: String,
-    /// True if there are neither backups nor erasure requests to take over. Release 0.5.0 omits it.
-    pub changes_nothing: Option<bool>,
+    /// True if there are neither backups nor erasure requests to take over.
+    pub changes_nothing: bool,
 }
 
 /// Whether a backup can be restored.
@@ -127,8 +127,8 @@ pub struct BackupInfo {
 /// The spans that a backup has, and those that it lacks.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct BackupSummary {
-    /// Number of stored spans, without the trash and tiered storage. Replicas count once. `null` if they were not
-    /// counted, as in release 0.4.0.
+    /// Number of stored spans, without the trash and tiered storage. Replicas count once. `null` if the backup
+    /// does not record it.
     pub spans: Option<u64>,
     /// Oldest first.
     pub days: Vec<BackupDay>,

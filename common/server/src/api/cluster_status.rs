@@ -25,10 +25,8 @@ pub struct RebalancingProgress {
     /// Time that this takes at the recent rate. `null` if transfers are paused, or no rate is known.
     pub seconds_left: Option<u64>,
     /// Disk space that nodes still use for spans that have moved to other nodes. `null` while their sizes are unknown.
-    #[serde(default)]
     pub reclaimable_bytes: Option<u64>,
     /// True if stored spans are not moved merely for balance.
-    #[serde(default)]
     pub keeps_history: bool,
 }
 
@@ -48,7 +46,6 @@ pub struct ReplicationBacklog {
     /// Corrupt parts and unfinished erasures on all nodes.
     pub parts_to_repair: Option<usize>,
     /// Why the cluster is not in sync, with the remedy where action is needed.
-    #[serde(default)]
     pub reasons: Vec<String>,
 }
 
@@ -122,10 +119,8 @@ pub struct ClusterStatusResponse {
     /// Problems that are unrelated to replication, each with its remedy.
     pub warnings: Vec<String>,
     pub node: RespondingNodeInfo,
-    #[serde(default)]
     pub verification: VerificationInfo,
     /// What would happen if the nodes that are down stayed down, or else the largest node or zone. `null` without a quorum.
-    #[serde(default)]
     pub outage: Option<OutageInfo>,
 }
 
@@ -182,7 +177,6 @@ pub struct ClusterMemberInfo {
     /// The availability zone.
     pub zone: String,
     /// The node's capacity relative to the others, which determines its share of the slots.
-    #[serde(default = "default_weight")]
     pub weight: f64,
     /// Identifies the node's data directory. It changes if the node starts with an empty disk.
     pub incarnation: String,
@@ -205,11 +199,6 @@ pub struct ClusterMemberInfo {
     pub leader: bool,
     /// True if the node is a Raft voter.
     pub voter: bool,
-}
-
-/// Earlier releases report no weights.
-fn default_weight() -> f64 {
-    common_cluster::NodeWeight::default().as_f64()
 }
 
 /// The role of a node in placement. `away` means that the node is down and other nodes replace it.

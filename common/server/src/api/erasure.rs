@@ -19,8 +19,7 @@ pub struct ErasureCounts {
     /// value.
     pub count: u64,
     /// Number of entries in the erasure list. It also has the ids that were named or selected, but that this deployment
-    /// does not store. Releases before 0.7.0 omit it.
-    #[serde(default)]
+    /// does not store.
     pub entries: u64,
     /// Number of affected traces.
     pub traces: u64,
@@ -208,8 +207,7 @@ pub struct NodeErasureStatus {
     /// The last failure, or the corrupt files that were skipped.
     #[schema(required)]
     pub error: Option<String>,
-    /// True if the erasure cannot finish until `vtctl bucket take-over` is run. Older releases omit it.
-    #[serde(default)]
+    /// True if the erasure cannot finish until `vtctl bucket take-over` is run.
     pub needs_takeover: bool,
 }
 

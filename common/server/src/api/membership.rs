@@ -1,6 +1,6 @@
 //! Requests and responses for rebalancing, and for adding, draining, removing or replacing a storage node.
 
-use super::admin::{AdminEffectResponse, is_false};
+use super::admin::AdminEffectResponse;
 use super::cluster_status::{RebalancingProgress, ReplicationSummary};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -64,7 +64,7 @@ pub struct NodeAdminRequest {
     /// The node's id or address.
     pub node: String,
     /// Only describe the effect.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default)]
     pub dry_run: bool,
 }
 
@@ -75,10 +75,10 @@ pub struct DrainRequest {
     /// The node's id or address.
     pub node: String,
     /// Further nodes to drain. None is drained unless the remaining nodes can take over the spans of all.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default)]
     pub other_nodes: Vec<String>,
     /// Only describe the effect.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default)]
     pub dry_run: bool,
 }
 
@@ -87,16 +87,15 @@ pub struct DrainRequest {
 #[serde(deny_unknown_fields)]
 pub struct ClusterRepairRequest {
     /// The id or address of a node that is down and should no longer be waited for.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// Accept the permanent loss of data that has no replica left.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default)]
     pub accept_loss: bool,
     /// Forced recovery: a majority of the voters have lost their disks, so recover the cluster from this node.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default)]
     pub majority: bool,
     /// Only describe the effect.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default)]
     pub dry_run: bool,
 }
 

@@ -9,7 +9,6 @@ pub mod backups;
 pub mod cluster_status;
 pub mod erasure;
 pub mod federation;
-pub mod legacy_errors;
 pub mod membership;
 pub mod queries;
 pub mod retention_rules;

@@ -1,6 +1,5 @@
 //! Requests and responses of `/cluster/settings`, for a cluster and for a standalone node.
 
-use super::admin::is_false;
 use common_base::config::ByteSize;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -146,7 +145,7 @@ pub struct ClusterSettingsRequest {
     #[schema(value_type = Option<String>)]
     pub max_disk_space_usage_bytes: Option<ByteSize>,
     /// Only describe the effect.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default)]
     pub dry_run: bool,
 }
 
@@ -171,7 +170,7 @@ pub struct StandaloneSettingsRequest {
     #[schema(value_type = Option<String>)]
     pub max_disk_space_usage_bytes: Option<ByteSize>,
     /// Only describe the effect.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default)]
     pub dry_run: bool,
 }
 

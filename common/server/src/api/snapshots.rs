@@ -21,7 +21,8 @@ pub struct SnapshotInfo {
     /// Shared by all snapshots of one backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_id: Option<String>,
-    /// The ids of all members when the snapshot was created. Absent on a standalone node, and before 0.5.0.
+    /// The ids of all members when the snapshot was created. Absent on a standalone node, and if the snapshot does not
+    /// record them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<Vec<String>>,
 }

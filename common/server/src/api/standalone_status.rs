@@ -18,7 +18,7 @@ pub struct StandaloneStatusResponse {
     pub restore: Option<String>,
     /// Names of the background jobs whose last step failed.
     pub failing_jobs: Vec<String>,
-    /// The release, such as `0.5.0`.
+    /// The release, such as `0.8.0`.
     pub app_version: String,
     /// The commit that the binary was built from.
     pub commit: String,

@@ -1,6 +1,6 @@
 //! Requests and responses of `/cluster/tenants`.
 
-use super::admin::{AdminEffectResponse, is_false};
+use super::admin::AdminEffectResponse;
 use common_cluster::QuotaAction;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -73,15 +73,12 @@ pub struct TenantPolicyRequest {
     /// The tenant as `account` or `account:project`. Names are not supported.
     pub tenant: String,
     /// Whole days, such as `30d`, or `default`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<String>,
     /// The storage quota: a size, such as `100GiB`, or `none`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_bytes: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_limit: Option<QuotaAction>,
     /// Only describe the effect.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default)]
     pub dry_run: bool,
 }
 

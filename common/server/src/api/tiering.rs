@@ -1,6 +1,5 @@
 //! Requests and responses of `/cluster/bucket`, the paths below it, and `/cluster/reopen`.
 
-use super::admin::is_false;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -78,7 +77,7 @@ pub struct BucketActionRequest {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BucketDiscardRequest {
-    /// The date of a partition, or `all`. Also accepted under its earlier name, `repair`.
+    /// The date of a partition, or `all`. Also accepted under the name `repair`.
     #[serde(alias = "repair")]
     pub discard: String,
     /// Only describe the effect.
@@ -96,6 +95,6 @@ pub struct ReopenRequest {
     /// The date from which partitions become read-only again. Defaults to the day after tomorrow.
     pub until: Option<String>,
     /// Only describe the effect.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default)]
     pub dry_run: bool,
 }

@@ -222,9 +222,8 @@ mod long {
         let restored = ClusterLayout { restore_from, ..layout }.start();
         fixture.wait_for(&restored, &[]);
         let other = restored.storage[0].http_addr().to_string();
-        for change in ["retention=1d", "bin=empty"] {
-            vtctl_json(&["settings", change, "--yes", "--addr", &other]);
-        }
+        vtctl_json(&["settings", "retention=1d", "--yes", "--addr", &other]);
+        vtctl_json(&["discard-trash", "--yes", "--addr", &other]);
         restored.wait("the restored cluster has dropped its cold partitions", || {
             let report = tiering_report(&restored);
             report.days.is_empty() && report.folder.is_some() && report.folder != tiering_report(&cluster).folder
@@ -236,10 +235,10 @@ mod long {
         let date = fixture.first_day.to_string();
         let spans = tiering_report(&cluster).days[&fixture.first_day].spans;
         std::fs::remove_file(&before[0]).unwrap();
-        let preview = vtctl(&["repair", "bucket", &date, "--addr", &addr], &[]);
+        let preview = vtctl(&["bucket", "discard", &date, "--addr", &addr], &[]);
         let output = [preview.stdout, preview.stderr].concat();
         assert!(output.contains(&format!(" of the {spans} spans of {date}")), "{output}");
-        vtctl_json(&["repair", "bucket", &date, "--addr", &addr, "--yes"]);
+        vtctl_json(&["bucket", "discard", &date, "--addr", &addr, "--yes"]);
         let remaining_spans = || tiering_report(&cluster).days[&fixture.first_day].spans;
         cluster.wait("the lost object is discarded", || remaining_spans() < spans);
         assert!(

@@ -200,7 +200,7 @@ fn check_erased_trace_is_rejected(deployment: &Deployment, today: RecordingDay) 
 
 fn check_downsampling_is_undone(deployment: &Deployment, today: RecordingDay) {
     for age in [UNDOABLE_IN_BUCKET, UNDOABLE_ON_DISK] {
-        deployment.run_admin_command(&format!("retention undo {}", today.date(age)));
+        deployment.run_admin_command(&format!("downsampling undo {}", today.date(age)));
         eventually(|| {
             let spans = today.stored_spans(deployment, 0, age)?;
             ensure(spans == SPANS_PER_PARTITION, format!("{spans} spans of age {age}"))
@@ -214,7 +214,7 @@ fn check_folder_is_owned(deployment: &Deployment, record: &LifecycleRecord) {
     assert!(!span_objects(&folder).is_empty());
     deployment.run_admin_command("settings retention=7d");
     eventually(|| {
-        deployment.run_admin_command("settings bin=empty");
+        deployment.run_admin_command("discard-trash");
         let report = deployment.storage()[0].get_json("/cluster/bucket");
         assert_eq!(report["folder"], record.folder, "{report}");
         let remaining = span_objects(&folder);
@@ -294,16 +294,16 @@ pub(super) fn move_to_bucket(deployment: &mut Deployment, today: RecordingDay, a
 fn downsample(deployment: &Deployment, today: RecordingDay) {
     let rules = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&rules, RULES).expect("a file");
-    deployment.run_admin_command(&format!("retention set {} --force", rules.path().display()));
+    deployment.run_admin_command(&format!("downsampling set {} --force", rules.path().display()));
     eventually(|| {
         let report = deployment.select().get_json("/select/retention");
         let mut due = IN_BUCKET.iter().chain(&[DOWNSAMPLED_ON_DISK, UNDOABLE_ON_DISK]);
         let is_done = due.all(|age| partition(&report, &today.date(*age))["undo_until"].is_u64());
         ensure(is_done, &report)
     });
-    deployment.run_admin_command(&format!("retention undo {}", today.date(FULL_IN_BUCKET)));
+    deployment.run_admin_command(&format!("downsampling undo {}", today.date(FULL_IN_BUCKET)));
     for age in [DOWNSAMPLED_IN_BUCKET, DOWNSAMPLED_ON_DISK] {
-        deployment.run_admin_command(&format!("retention confirm {}", today.date(age)));
+        deployment.run_admin_command(&format!("downsampling confirm {}", today.date(age)));
     }
     wait_for_partition_states(deployment, today);
     for age in [UNDOABLE_IN_BUCKET, UNDOABLE_ON_DISK] {

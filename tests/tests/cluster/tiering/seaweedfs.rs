@@ -55,7 +55,7 @@ fn move_query_erase_and_expire(
     assert!(has_oldest());
     run_admin_command(&storage[0], "settings retention=6d");
     eventually(|| {
-        run_admin_command(&storage[0], "settings bin=empty");
+        run_admin_command(&storage[0], "discard-trash");
         ensure(!has_oldest(), s3.keys())
     });
     wait_until_garbage_collected(s3, fixture, &storage[0]);

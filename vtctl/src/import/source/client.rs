@@ -186,14 +186,11 @@ impl SourceClient {
         };
         let mut response = self.http.get(target.clone()).send().await.map_err(transport_error)?;
         // Another vt has truncated a huge trace. A copy needs all its spans, or an error.
-        let is_truncated = match response.headers().get("x-query-caveats") {
-            Some(reasons) => reasons
-                .to_str()
-                .is_ok_and(|reasons| reasons.contains("truncated_trace")),
-            // Releases up to 0.5.0 give no reasons.
-            None => response.headers().contains_key("x-query-warning"),
-        };
-        if is_truncated {
+        let caveats = response
+            .headers()
+            .get("x-query-caveats")
+            .and_then(|value| value.to_str().ok());
+        if caveats.is_some_and(|caveats| caveats.contains("truncated_trace")) {
             target.query_pairs_mut().append_pair("allow_partial_response", "0");
             response = self.http.get(target).send().await.map_err(transport_error)?;
         }

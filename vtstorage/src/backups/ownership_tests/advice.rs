@@ -36,7 +36,7 @@ async fn a_restore_test_is_never_suggested() {
     assert_eq!(count_suggestions(&replacement).await, 0);
     let repeated = service.take_over(&BackupTakeOverRequest::default()).await.unwrap();
     assert!(repeated.effect.ends_with("nothing to take over."));
-    assert_eq!(repeated.changes_nothing, Some(true));
+    assert!(repeated.changes_nothing);
     let taken_over = service.list().await.unwrap().taken_over;
     assert_eq!(taken_over, [original_id]);
 

@@ -81,7 +81,7 @@ fn a_forced_recovery_deletes_nothing_in_the_bucket_until_the_lost_nodes_are_repl
         ensure(report["trouble"].to_string().contains("forced recovery"), report)
     });
     run_admin_command(survivor, "settings retention=7d");
-    run_admin_command(survivor, "settings bin=empty");
+    run_admin_command(survivor, "discard-trash");
     let has_expired = || {
         let report = survivor.get_json("/cluster/bucket");
         ensure(report["days"].as_array().unwrap().len() < objects, report)

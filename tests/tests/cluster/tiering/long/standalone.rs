@@ -205,12 +205,12 @@ fn retention_deletes_cold_partitions_via_the_trash_and_a_disk_limit_does_not() {
     store.check();
 
     run_admin_command(server, "tenants 2 retention=6d");
-    run_admin_command(server, "settings bin=empty");
+    run_admin_command(server, "discard-trash");
     eventually(|| ensure(spans_in_bucket() == oldest_partition_spans, spans_in_bucket()));
     assert_eq!(count_spans(&second_tenant_client(server)), Ok(0));
     store.check();
     run_admin_command(server, "settings retention=6d");
-    run_admin_command(server, "settings bin=empty");
+    run_admin_command(server, "discard-trash");
     eventually(|| ensure(spans_in_bucket() == 0, spans_in_bucket()));
     eventually(|| fixture.check_garbage_collected(server));
 }
@@ -249,7 +249,7 @@ fn another_server_adopts_cold_partitions_without_changing_them() {
     assert!(check_erasure_done(&server).is_err() && output.stderr.contains("vtctl bucket take-over"));
     assert_eq!(count_spans(&server), Ok(spans - 3));
     run_admin_command(&server, "settings retention=1d");
-    run_admin_command(&server, "settings bin=empty");
+    run_admin_command(&server, "discard-trash");
     eventually(|| {
         ensure(
             server.get_json("/cluster/bucket")["days"] == serde_json::json!([]),
