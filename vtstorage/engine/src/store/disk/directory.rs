@@ -26,11 +26,11 @@ use vtstorage_disk::directory::{create_synced_directory, sync_directory};
 use vtstorage_disk::error::{StorageError, is_io_error};
 use vtstorage_disk::reserve::DiskReserve;
 
-/// The format version of a new directory.
-const FIRST_FORMAT: u32 = 1;
-/// The format version of a directory that may hold two variants of a partition. An earlier release would return the
-/// spans of both.
-const FORMAT: u32 = 2;
+/// The format version of a directory that has never held a downsampled span. Opening a directory raises its version, so
+/// that release 0.7.0 refuses it. That release would drop the parts of the state that it does not know.
+const FORMAT: u32 = 3;
+/// The format version of a directory that may hold two variants of a partition.
+const FORMAT_WITH_VARIANTS: u32 = 4;
 
 const FORMAT_PREFIX: &str = "vtstorage format ";
 
@@ -70,13 +70,13 @@ impl DataDirectory {
         let lock = lock_directory(path)?;
         let reserve = path.join("reserve");
         let reserve = DiskReserve::open(&reserve).map_err(|e| directory_error(&reserve, &e))?;
-        let format = check_format(&data.join("format"))?;
+        let format = upgrade_format(&data, &reserve)?;
         let incarnation = incarnation(&data.join("incarnation"))?;
         Ok(Self {
             data,
             incarnation,
             reserve: Arc::new(reserve),
-            allows_variants: (format > FIRST_FORMAT).into(),
+            allows_variants: (format == FORMAT_WITH_VARIANTS).into(),
             upgrade_lock: Mutex::default(),
             _lock: lock,
         })
@@ -91,7 +91,7 @@ impl DataDirectory {
     pub(crate) fn enable_variants(&self) -> Result<(), StorageError> {
         let _upgrade_guard = self.upgrade_lock.lock();
         if !self.may_have_variants() {
-            write_current_format(&self.data)?;
+            write_format(&self.data, FORMAT_WITH_VARIANTS)?;
             self.allows_variants.store(true, Ordering::SeqCst);
         }
         Ok(())
@@ -145,25 +145,45 @@ fn lock(path: &Path) -> Result<File, StorageError> {
     }
 }
 
+/// Replaces a lost format file, with the version that assumes the least about the data.
 pub(super) fn write_current_format(data: &Path) -> Result<(), StorageError> {
-    write(&data.join("format"), &format!("{FORMAT_PREFIX}{FORMAT}\n"))
+    write_format(data, FORMAT_WITH_VARIANTS)
 }
 
-fn check_format(path: &Path) -> Result<u32, StorageError> {
-    let Some(text) = read(path)? else {
-        return write(path, &format!("{FORMAT_PREFIX}{FIRST_FORMAT}\n")).map(|()| FIRST_FORMAT);
+fn write_format(data: &Path, format: u32) -> Result<(), StorageError> {
+    write(&data.join("format"), &format!("{FORMAT_PREFIX}{format}\n"))
+}
+
+/// Returns the format version, after writing it if the directory is new or has an old one.
+fn upgrade_format(data: &Path, reserve: &DiskReserve) -> Result<u32, StorageError> {
+    let format = match read_format(&data.join("format"))? {
+        None | Some(1) => FORMAT,
+        Some(2) => FORMAT_WITH_VARIANTS,
+        Some(current @ (FORMAT | FORMAT_WITH_VARIANTS)) => return Ok(current),
+        Some(found) => {
+            return Err(StorageError::newer_format(
+                "the data directory",
+                found,
+                FORMAT_WITH_VARIANTS,
+            ));
+        }
     };
-    let version = text
-        .trim()
-        .strip_prefix(FORMAT_PREFIX.trim())
-        .and_then(|v| v.trim().parse::<u32>().ok());
-    match version {
-        Some(known @ (FIRST_FORMAT | FORMAT)) => Ok(known),
-        Some(found) if found > FORMAT => Err(StorageError::newer_format("the data directory", found, FORMAT)),
-        _ => Err(directory_error(
-            path,
-            &format!("invalid format version: {:?}", text.trim()),
-        )),
+    loop {
+        match write_format(data, format) {
+            Err(StorageError::DiskFull(_)) if reserve.release_step() => {}
+            written => return written.map(|()| format),
+        }
+    }
+}
+
+fn read_format(path: &Path) -> Result<Option<u32>, StorageError> {
+    let Some(text) = read(path)? else {
+        return Ok(None);
+    };
+    let text = text.trim();
+    match text.strip_prefix(FORMAT_PREFIX).map(str::parse) {
+        Some(Ok(version @ 1..)) => Ok(Some(version)),
+        _ => Err(directory_error(path, &format!("invalid format version: {text:?}"))),
     }
 }
 
@@ -235,18 +255,32 @@ mod tests {
     }
 
     #[test]
+    fn old_formats_are_raised_to_one_that_old_binaries_refuse() {
+        for (old, raised, has_variants) in [(1, 3, false), (2, 4, true)] {
+            let root = tempfile::tempdir().unwrap();
+            let data = DataDirectory::open(root.path()).unwrap().data;
+            write_format(&data, old).unwrap();
+            assert_eq!(
+                DataDirectory::open(root.path()).unwrap().may_have_variants(),
+                has_variants
+            );
+            assert_eq!(read_format(&data.join("format")).unwrap(), Some(raised));
+        }
+    }
+
+    #[test]
     fn newer_and_unknown_formats_are_rejected() {
         let root = tempfile::tempdir().unwrap();
         drop(DataDirectory::open(root.path()).unwrap());
         let format = root.path().join("data/format");
-        fs::write(&format, "vtstorage format 3\n").unwrap();
+        fs::write(&format, "vtstorage format 5\n").unwrap();
         let error = DataDirectory::open(root.path()).unwrap_err();
         assert!(
             matches!(
                 error,
                 StorageError::NewerFormat {
-                    found: 3,
-                    supported: FORMAT,
+                    found: 5,
+                    supported: FORMAT_WITH_VARIANTS,
                     ..
                 }
             ),

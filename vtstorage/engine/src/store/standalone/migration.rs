@@ -20,11 +20,6 @@ pub(super) const SEPARATE_RECORDS: [&[u8]; 7] = [
     keys::COLD_PARTITIONS,
 ];
 
-/// Replaces the tenants' record. An earlier release refuses to open a store whose tenants have an unknown format.
-/// Otherwise it would find no state, and delete spans that a tenant retains or objects that a cold partition needs.
-/// Unlike a new version in the file `data/format`, this is atomic with the migration.
-pub(super) const DOWNGRADE_GUARD: &str = r#"{"format":2}"#;
-
 /// The only format that the records had.
 const FORMAT: u32 = 1;
 

@@ -64,8 +64,7 @@ impl StoreInner {
         self.standalone.states.send_replace(Some(state.clone().into()));
         if self.context.config.is_cluster_member {
             // Until the cluster has decided, nothing is dropped, whether by this node's flags and clock or for disk
-            // space: this node would diverge from its replicas. Nothing is written either, so a member's directory
-            // stays readable for release 0.3.0.
+            // space: this node would diverge from its replicas.
             self.retention_floor
                 .set_from_cluster(Date::MIN, TrashState::default(), Arc::default(), None);
             return Ok(());
@@ -75,7 +74,7 @@ impl StoreInner {
         self.commit_standalone(&mut writer, state, Durability::BestEffort)
     }
 
-    /// Combines the record with the flags, and derives what earlier releases did not record.
+    /// Combines the record with the flags, and derives what it lacks.
     fn state_at_startup(&self, record: LifecycleRecord) -> ClusterState {
         let clock = self.context.now().day();
         let today = record.today.unwrap_or_else(|| match self.heads.view().newest_day() {

@@ -16,9 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use vtstorage_disk::error::StorageError;
 
-const FORMAT: u32 = 1;
-/// The format of a record with reopened final partitions, of which an earlier release would delete spans.
-const FORMAT_WITH_REOPENED: u32 = 2;
+/// Stored records of format 1 have the same fields.
+const FORMAT: u32 = 2;
 const RECORD_NAME: &str = "the record of retention, erasure, downsampling and tiering";
 
 /// The persisted part of a standalone [`ClusterState`], whose fields these are. The rest follows from the flags.
@@ -66,11 +65,7 @@ impl LifecycleRecord {
     pub(super) fn from_state(state: &ClusterState) -> Self {
         let retention = state.standalone_retention();
         Self {
-            format: if state.downsampling.reopened.is_empty() {
-                FORMAT
-            } else {
-                FORMAT_WITH_REOPENED
-            },
+            format: FORMAT,
             version: state.version,
             today: state.today,
             retention_seconds: Some(retention.current).filter(|seconds| *seconds != UNLIMITED_RETENTION),
@@ -133,7 +128,7 @@ impl LifecycleRecord {
             || !self.revoked_sessions.is_empty()
     }
 
-    /// Returns `None` for a new store, and for one that only earlier releases have opened.
+    /// Returns `None` for a new store, and for one that still has the separate records.
     pub(super) fn read(rocks: &RocksStore) -> Result<Option<Self>, StorageError> {
         let Some(bytes) = rocks.meta_record(keys::LIFECYCLE)? else {
             return Ok(None);
@@ -143,30 +138,25 @@ impl LifecycleRecord {
 
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, StorageError> {
         match parse_json::<RecordHeader>(RECORD_NAME, bytes)?.format {
-            FORMAT | FORMAT_WITH_REOPENED => parse_json(RECORD_NAME, bytes),
-            found => Err(StorageError::newer_format(RECORD_NAME, found, FORMAT_WITH_REOPENED)),
+            1..=FORMAT => parse_json(RECORD_NAME, bytes),
+            found => Err(StorageError::newer_format(RECORD_NAME, found, FORMAT)),
         }
     }
 
-    /// Writes the record without a sync. The same batch retires the records of earlier releases, so after a crash a
+    /// Writes the record without a sync. The same batch retires the separate records, so after a crash a
     /// store has either those or this one.
     pub(super) fn write(&self, rocks: &RocksStore) -> Result<(), StorageError> {
-        if self.tiering.first_day_on_disk > Date::MIN {
-            // A release without tiered storage would mistake the data that remains on disk for all data.
-            rocks.directory().enable_variants()?;
-        }
         let bytes = serde_json::to_vec(self).map_err(|error| StorageError::encode("the lifecycle state", error))?;
         let meta = rocks.family(families::META)?;
         let mut batch = WriteBatch::default();
         for key in migration::SEPARATE_RECORDS {
             batch.delete_cf(&meta, key);
         }
-        batch.put_cf(&meta, keys::TENANTS, migration::DOWNGRADE_GUARD);
         batch.put_cf(&meta, keys::LIFECYCLE, bytes);
         rocks.write(batch)
     }
 
-    /// Deletes the record and those of earlier releases, without a sync.
+    /// Deletes the record and the separate ones, without a sync.
     pub(super) fn delete(rocks: &RocksStore) -> Result<(), StorageError> {
         let meta = rocks.family(families::META)?;
         let mut batch = WriteBatch::default();

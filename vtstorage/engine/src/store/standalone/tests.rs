@@ -113,7 +113,7 @@ fn stored(engine: &Engine, key: &[u8]) -> Option<Vec<u8>> {
 }
 
 #[tokio::test]
-async fn separate_records_are_replaced_by_one_that_earlier_releases_refuse() {
+async fn separate_records_are_replaced_by_one() {
     let dir = tempfile::tempdir().unwrap();
     create_store(dir.path(), separate_records()).await;
     for _ in ["migrated", "read from the new record"] {
@@ -123,7 +123,7 @@ async fn separate_records_are_replaced_by_one_that_earlier_releases_refuse() {
         assert_eq!(engine.downsampling().closed_before(), TODAY - 4);
         assert!(engine.cold_partitions().folder.is_some());
         let remaining = SEPARATE_RECORDS.into_iter().filter_map(|key| stored(&engine, key));
-        assert_eq!(remaining.collect::<Vec<_>>(), [br#"{"format":2}"#]);
+        assert_eq!(remaining.count(), 0);
         engine.maintain().await.unwrap();
         assert_eq!(engine.stats().partitions, 1, "the partition is in the trash");
     }

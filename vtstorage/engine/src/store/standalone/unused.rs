@@ -55,7 +55,7 @@ fn is_unused(data: &Path) -> Result<bool, StorageError> {
 
 fn has_lifecycle_state(db: &DB) -> Result<bool, StorageError> {
     let Some(bytes) = db.get(keys::LIFECYCLE)? else {
-        // The records of earlier releases are not interpreted here.
+        // The separate records are not interpreted here.
         return Ok(SEPARATE_RECORDS.iter().any(|key| !matches!(db.get(key), Ok(None))));
     };
     let record = LifecycleRecord::parse(&bytes)?;
