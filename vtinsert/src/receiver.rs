@@ -259,8 +259,6 @@ impl SpanReceiver {
             if is_trace_request {
                 let today = UnixNanos::now().day();
                 self.new_partitions.admit(tenant, &days, today, Instant::now())?;
-            } else {
-                self.sink.ready_for_detached_events().await?;
             }
             if let Some(claim) = name_claim {
                 claim.bind().await?;

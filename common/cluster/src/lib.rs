@@ -49,7 +49,7 @@ pub use placement::{
     DiskCapacity, compute_placement, due_disk_pressure_changes, is_short_of_space, min_unrelated_permille,
     must_drop_days, next_placement,
 };
-pub use plan::drain::{DrainDoesNotFit, check_drain, check_drain_fits, drain_commands};
+pub use plan::drain::{DrainDoesNotFit, check_drain, check_drain_fits, drain_command};
 pub use plan::hint_action::{HintAction, HintActionFn};
 pub use plan::history::pending_replica_changes;
 pub use plan::loss_recovery::plan_loss_recovery;

@@ -1,8 +1,7 @@
 //! Measures the latency of storage nodes on an insert or select node, exports it, and reports outliers to the cluster.
 
 use common_cluster::{
-    ClusterMember, ClusterState, ClusterView, FeatureLevel, NodeId, NodeOperation, OutlierDetector,
-    SLOW_REPORT_INTERVAL,
+    ClusterMember, ClusterState, ClusterView, NodeId, NodeOperation, OutlierDetector, SLOW_REPORT_INTERVAL,
 };
 use metrics::{Unit, describe_gauge, gauge};
 use parking_lot::Mutex;
@@ -110,9 +109,6 @@ async fn run_rounds(monitor: Weak<NodeLatencyMonitor>) {
         monitor.detector.lock().end_round();
         let Some(state) = monitor.view.state() else { continue };
         monitor.export_gauges(&state, &mut exported);
-        if state.level < FeatureLevel::SCALE_OUT {
-            continue;
-        }
         monitor
             .last_reports
             .lock()

@@ -447,8 +447,13 @@ impl ReplicaStore for SimStore {
 
     async fn discard_step(&self, step: DiscardStep) -> Result<DiscardProgress, StorageError> {
         let extent = self.worth_rewriting(step.extent, step.min_garbage_percent);
+        let _guard = self.write_lock.lock().await;
+        let before = self.disk.lock().live.spans.len();
+        self.apply_changes([DiskChange::Discard(extent, TimeRange::ALL)]);
+        let left = self.disk.lock().live.spans.len();
+        SimStore::sync(self).await;
         Ok(DiscardProgress {
-            dropped_spans: self.discard(extent).await?,
+            dropped_spans: (before - left) as u64,
             ..DiscardProgress::default()
         })
     }
@@ -568,10 +573,6 @@ impl ReplicaStore for SimStore {
         Ok(self.disk.lock().live.spans.iter().any(|stored| stored.is_in(&extent)))
     }
 
-    async fn digest(&self, extent: Extent) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
-        self.step_digest(extent, TimeRange::ALL).await
-    }
-
     async fn step_digest(&self, extent: Extent, starts: TimeRange) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
         self.check_readable(&extent, starts)?;
         let disk = self.disk.lock();
@@ -592,15 +593,6 @@ impl ReplicaStore for SimStore {
             (slot, SlotDigest { spans, sum })
         };
         Ok(identities.into_iter().map(digest).collect())
-    }
-
-    async fn discard(&self, extent: Extent) -> Result<u64, StorageError> {
-        let _guard = self.write_lock.lock().await;
-        let before = self.disk.lock().live.spans.len();
-        self.apply_changes([DiskChange::Discard(extent, TimeRange::ALL)]);
-        let left = self.disk.lock().live.spans.len();
-        SimStore::sync(self).await;
-        Ok((before - left) as u64)
     }
 
     async fn sync(&self) -> Result<(), StorageError> {

@@ -11,7 +11,7 @@ use super::split::{RequestPiece, split_with_size_limit};
 use super::stale_markers::{StaleMarkerTracker, no_state_error};
 use super::unfinished_requests::{UnfinishedRequests, WriteAttemptGuard};
 use arc_swap::ArcSwapOption;
-use common_cluster::{ClusterId, ClusterState, ClusterView, FeatureLevel, SlotSet};
+use common_cluster::{ClusterId, ClusterState, ClusterView, SlotSet};
 use common_macros::boxed_async;
 use common_model::ids::Epoch;
 use common_plan::contract::{BatchWrite, SpanSink, WriteError};
@@ -26,10 +26,6 @@ const MAX_INLINE_SPLIT_BYTES: usize = 1 << 20;
 /// Time to wait for a newer cluster state after a storage node has rejected the epoch of a write.
 const NEW_EPOCH_TIMEOUT: Duration = Duration::from_secs(1);
 const EPOCH_POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// Time to wait for a new cluster to agree on its feature level.
-const FEATURE_LEVEL_TIMEOUT: Duration = Duration::from_secs(2);
-const FEATURE_LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Writes spans to the nodes of a cluster. `Ok` means that, for every owner of a span's slot, the span is either
 /// durable on that owner or stored as a hint for it. In the latter case the owner is marked as stale and no longer
@@ -303,22 +299,6 @@ impl SpanSink for ReplicatedSink {
             }
             Ok(Err(error)) => Err(error),
             Err(_) => Err(WriteError::Unavailable(self.timeout_message())),
-        }
-    }
-
-    async fn ready_for_detached_events(&self) -> Result<(), WriteError> {
-        let deadline = Instant::now() + FEATURE_LEVEL_TIMEOUT;
-        loop {
-            let state = self.state()?;
-            if state.level >= FeatureLevel::ERASURE {
-                return Ok(());
-            }
-            if Instant::now() >= deadline {
-                let message = "gen_ai.* events are accepted only after all storage nodes are upgraded to this release";
-                return Err(WriteError::Unavailable(message.into()));
-            }
-            self.view.refresh(state.version);
-            tokio::time::sleep(FEATURE_LEVEL_POLL_INTERVAL).await;
         }
     }
 }

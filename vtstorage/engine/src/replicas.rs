@@ -64,19 +64,7 @@ pub trait ReplicaStore: RepairableStore {
     /// Yields an error if some of them cannot be read. The steps of transfers have their own methods.
     fn export(&self, extent: Extent, scope: PullScope) -> ExportStream;
 
-    /// Returns the digest of each non-empty slot in the extent.
-    ///
-    /// # Errors
-    /// Fails if some of the data cannot be read.
-    async fn digest(&self, extent: Extent) -> Result<BTreeMap<Slot, SlotDigest>, StorageError>;
-
-    /// Durably drops the spans in the extent, and returns their number. Running queries still see them.
-    ///
-    /// # Errors
-    /// Fails on a disk error.
-    async fn discard(&self, extent: Extent) -> Result<u64, StorageError>;
-
-    /// Runs one short step of a discard.
+    /// Runs one short step of durably dropping the spans of an extent. Running queries still see them.
     ///
     /// # Errors
     /// Fails on a disk error.
@@ -251,7 +239,6 @@ impl ReplicaStore for Engine {
 
     fn export(&self, extent: Extent, scope: PullScope) -> ExportStream {
         match scope {
-            PullScope::All => Leaf(self).export_day(extent, None),
             PullScope::Day(day) => Leaf(self).export_day(extent, Some(day)),
             PullScope::ReceivedWithin(age) => Leaf(self).export_since(extent, UnixNanos::now().saturating_sub(age)),
             PullScope::NextStep { .. } | PullScope::Step(_) | PullScope::Digests(..) => {
@@ -259,14 +246,6 @@ impl ReplicaStore for Engine {
                 Box::pin(futures::stream::iter([Err(error)]))
             }
         }
-    }
-
-    async fn digest(&self, extent: Extent) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
-        Leaf(self).digest(extent).await
-    }
-
-    async fn discard(&self, extent: Extent) -> Result<u64, StorageError> {
-        Self::discard(self, extent).await
     }
 
     async fn discard_step(&self, step: DiscardStep) -> Result<DiscardProgress, StorageError> {

@@ -16,8 +16,7 @@ pub struct BackupIdentity {
     /// Creation time of this node's snapshot, in milliseconds since the Unix epoch.
     #[serde(rename = "made_unix_ms")]
     pub created_unix_ms: u64,
-    /// Shared by all snapshots of the backup. Earlier releases, and scripts that call the snapshot route, do not set
-    /// one.
+    /// Shared by all snapshots of the backup. Scripts that call the snapshot route may set none.
     pub id: Option<String>,
     /// The name in the backup location, where it differs from the snapshot's `name`. Only used in messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]

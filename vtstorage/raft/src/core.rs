@@ -251,7 +251,8 @@ impl ClusterCore {
         self.consensus.states().borrow().clone()
     }
 
-    /// Like [`Self::state`], but `None` while the state has the provisional id of a restored cluster.
+    /// Like [`Self::state`], but `None` while the state is below the baseline feature level, or has the provisional
+    /// id of a restored cluster.
     pub(crate) fn final_state(&self) -> Option<Arc<ClusterState>> {
         self.consensus.final_states().borrow().clone()
     }

@@ -18,7 +18,6 @@ mod identity;
 mod join;
 mod leadership_transfer;
 mod lease;
-mod legacy_flags;
 mod log_positions;
 mod member_probe;
 pub mod metadata;

@@ -1,7 +1,6 @@
 //! Handles requests from other storage nodes.
 
 use super::core::ClusterCore;
-use super::legacy_flags;
 use super::peer::{
     ConsensusMessage, ForwardOutcome, JoinAccepted, LeaseOutcome, LeaseReply, LeaseRequest, NodeIntroduction, Peer,
     PeerError,
@@ -85,15 +84,8 @@ impl Peer for ClusterCore {
                     CommandRejection::WrongDay { day, today },
                 )));
             }
-            // A leader of the first release that has just lost its leadership keeps sending its last commands here.
             tracing::debug!(?command, "rejected a command that other nodes are not allowed to send");
             return Err(PeerError::Rejected("only the leader can issue this command".into()));
-        }
-        if let Some(rejection) = self
-            .state()
-            .and_then(|state| legacy_flags::check_flag_report(&state, &command))
-        {
-            return Ok(ForwardOutcome::Done(CommandReply::rejected(rejection)));
         }
         if let ClusterCommand::UpdateMember { member, .. } = &command {
             self.check_addr_change(member).await?;

@@ -15,7 +15,6 @@ pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> 
         | ClusterCommand::Supersede { .. }
         | ClusterCommand::SetFull { .. }
         | ClusterCommand::SetStopped { .. }
-        | ClusterCommand::ReportFlags { .. }
         | ClusterCommand::ReportExplicitFlags { .. }
         | ClusterCommand::ReportLifecycle { .. }
         | ClusterCommand::SetPendingDiskLimit { .. }
@@ -86,6 +85,7 @@ pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> 
         | ClusterCommand::SetWeights(_)
         | ClusterCommand::AgeTrash(_)
         | ClusterCommand::ReportStateLoss { .. }
+        | ClusterCommand::ReportFlags { .. }
         | ClusterCommand::RaiseLevel { .. }
         | ClusterCommand::ShareKey { .. } => false,
     }

@@ -12,9 +12,7 @@ use super::forced_recovery::{is_successor_group, next_group_id};
 use super::identity;
 use super::member_probe::probe_members;
 use super::raft;
-use common_cluster::{
-    ClusterCommand, ClusterId, ClusterState, FeatureLevel, NodeId, READ_LEASE_DURATION, SplitBrainBranch,
-};
+use common_cluster::{ClusterCommand, ClusterId, ClusterState, NodeId, READ_LEASE_DURATION, SplitBrainBranch};
 use common_model::ids::Epoch;
 use std::io;
 use std::sync::Arc;
@@ -142,7 +140,7 @@ pub(super) async fn submit_pending_branch(core: Arc<ClusterCore>) {
             .raft_group()
             .is_some_and(|own_group| next_group_id(own_group, core.id()) == branch.consensus);
         let may_submit = is_initiator || started.elapsed() >= INITIATOR_HEAD_START;
-        if may_submit && state.is_some_and(|state| state.level >= FeatureLevel::CONFIRMATIONS) {
+        if may_submit && state.is_some() {
             let branch = SplitBrainBranch::clone(&branch);
             let last_day = core.last_day();
             if let Err(error) = core

@@ -38,7 +38,7 @@ pub async fn enter_restored_cluster(
     Ok((old, new))
 }
 
-/// Earlier releases keep the `restored` id permanently. The provisional id differs from it, so that their clusters
+/// A stored cluster may have the `restored` id as its final one. The provisional id differs from it, so that its nodes
 /// reject the messages of a later restore.
 pub(super) fn provisional_id(restored: ClusterId) -> ClusterId {
     ClusterId(!restored.0)

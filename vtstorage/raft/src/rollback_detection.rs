@@ -88,7 +88,7 @@ pub(super) async fn check_for_rollback(
         };
         local.cluster = formed.cluster;
         local.raft_group = formed.cluster;
-        // The log of a cluster that an earlier release has restored would never replace the provisional id.
+        // The stored log of a cluster that was restored without a provisional id would never replace this one.
         must_fetch_state = formed.provisional_cluster.is_none() && formed.raft_group == formed.cluster;
     }
     let mut located = state.clone();
@@ -124,9 +124,8 @@ pub(super) async fn check_for_rollback(
         .chain(is_displaced.then_some(local.rollback_count.saturating_add(DISPLACED_ROLLBACK_GAP)))
         .max();
     let needs_recovery = last_count.is_some() || is_fresh_restore;
-    let has_removed_node = |other: &NodeIntroduction| {
-        other.version > state.version && !other.member_addrs.is_empty() && !other.member_addrs.contains_key(&local.node)
-    };
+    let has_removed_node =
+        |other: &NodeIntroduction| other.version > state.version && !other.member_addrs.contains_key(&local.node);
     // No position is recorded for a former member, whose copy would join as a new node.
     let was_removed = others.values().any(has_removed_node);
     let is_outdated = needs_recovery || was_removed || local.rollback_count > member.rollback_count;

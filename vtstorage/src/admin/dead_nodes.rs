@@ -13,7 +13,7 @@ pub(super) fn has_last_replica(state: &ClusterState, node: NodeId, is_unreachabl
 
 /// Returns the commands that record the loss of the node's disk, and then remove the node, which must own no slots.
 ///
-/// All releases know these commands. A new one could not be used, because a dead member holds back the feature level.
+/// A command of a later feature level could not be used, because a dead member holds back the feature level.
 pub(super) fn removal_commands(state: &ClusterState, node: NodeId, last_day: Date) -> Vec<ClusterCommand> {
     let lose_disk = state.member(node).map(|member| ClusterCommand::UpdateMember {
         member: NewMember {

@@ -2,7 +2,7 @@
 
 use crate::lifecycle::{ClusterSpanTotals, describe_recovery_after_trash, trash_period_for_display};
 use common_base::config::Period;
-use common_cluster::{ClusterState, FeatureLevel, MemberState, TenantOverrides, TenantRetention, TrashState};
+use common_cluster::{ClusterState, MemberState, TenantOverrides, TenantRetention, TrashState};
 use common_model::date::Date;
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -35,11 +35,7 @@ impl<'a> RetentionOverview<'a> {
         Self {
             first_day: state.oldest_day,
             trash: state.trash.clone(),
-            trash_period: if state.level >= FeatureLevel::TRASH {
-                trash_period_for_display(Some(state), engine)
-            } else {
-                Period::from_secs(0)
-            },
+            trash_period: trash_period_for_display(Some(state), engine),
             is_cluster: !state.is_standalone(),
             has_bucket: !state.tiering.days.is_empty() || engine.uses_tiering(),
             tenants: state.tenants.clone(),

@@ -4,7 +4,7 @@
 //! Traces are spread evenly over the slots, so the share of lost slots is the share of lost traces. The estimate is too
 //! high for some days: the placement history records the last day that an epoch can have spans for, but not the first.
 
-use common_cluster::{ClusterState, FeatureLevel, PlacementEntry};
+use common_cluster::{ClusterState, PlacementEntry};
 use common_model::date::Date;
 
 /// Consecutive days that lose the same number of slots.
@@ -26,12 +26,7 @@ pub(super) fn loss_per_day(state: &ClusterState, is_lost: impl Fn(&PlacementEntr
     }
     last_days.sort_unstable();
     let first_kept = state.first_day_visible_to_any();
-    // Earlier releases keep reading the newest moved partition from local disks.
-    let safe_before = if state.level >= FeatureLevel::RECOVERY {
-        state.tiering.moved_before
-    } else {
-        state.tiering.read_before
-    };
+    let safe_before = state.tiering.moved_before;
     let mut lines = String::new();
     let mut safe = state
         .tiering
@@ -99,7 +94,6 @@ mod tests {
     #[test]
     fn the_loss_is_a_share_of_traces_per_day_and_tiered_days_are_safe() {
         let mut state = state_with_members(1..=2);
-        state.level = FeatureLevel::RECOVERY;
         state.today = Some(TODAY);
         state.oldest_day = TODAY - 10;
         state.placement = Placement::new(vec![vec![NodeId(1)]; 16]);

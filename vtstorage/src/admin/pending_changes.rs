@@ -82,12 +82,12 @@ pub(super) fn standalone_changes(engine: &Engine) -> impl Iterator<Item = Pendin
     retention.into_iter().chain(limit)
 }
 
-/// Returns the entry for a store of an earlier release that was started without `--retentionPeriod`.
+/// Returns the entry for a store that has recorded no retention, and was started without `--retentionPeriod`.
 fn unset_retention_entry() -> PendingChangeInfo {
     PendingChangeInfo {
         flag: "--retentionPeriod (not given)".into(),
         addrs: Vec::new(),
-        effect: "No spans expire. The previous release did not record its retention, and the default retention would \
+        effect: "No spans expire. This store has not recorded its retention, and the default retention would \
              delete some spans. Set the retention explicitly, for example with this command."
             .into(),
         accept: "vtctl settings retention=30d --yes".into(),

@@ -23,8 +23,6 @@
 //!   repair.
 //! - Replicas created for balance or for a higher replication factor do not count either. The first start, a joining
 //!   node and a changed replication factor never block a deployment.
-//! - Earlier releases do not record lost replicas, so losses from before all nodes were upgraded are unknown and do not
-//!   count.
 //! - A stale marker stays while a member that holds hints for this node is down. This node then stays unready, because
 //!   the next node would often be the last one with all data. This ends when the member is back, is replaced by an
 //!   empty node, or is abandoned (`vtctl repair`); none of these requires this node to be ready.

@@ -20,7 +20,7 @@ use axum::response::Response;
 use axum::routing::{get, post};
 use common_cluster::{
     ClusterCommand, ClusterState, CommandRejection, HeartbeatReports, MemberState, NodeId, SlotTransfer, check_drain,
-    check_drain_fits, drain_commands, plan_rebalancing, replication_status,
+    check_drain_fits, drain_command, plan_rebalancing, replication_status,
 };
 use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
 use common_server::api::membership::{
@@ -374,14 +374,13 @@ fn with_zone_warning(api: &AdminApiState, nodes: &[NodeId], text: Option<String>
 }
 
 async fn start_drain(api: &AdminApiState, nodes: &[NodeId], note: Option<String>) -> Response {
-    let _guard = api.drain_lock.lock().await;
     let note = with_zone_warning(api, nodes, note);
     loop {
-        let commands = match plan_drain(api, nodes).await {
-            Ok(commands) => commands,
+        let command = match plan_drain(api, nodes).await {
+            Ok(command) => command,
             Err(response) => return *response,
         };
-        match commit_all(api, commands, note.clone()).await {
+        match commit_all(api, vec![command], note.clone()).await {
             Ok(response) => return response,
             // Another drain came first, so check this one again. This ends, because fewer nodes are active each time.
             Err(CommandRejection::NoLongerActive(_)) => {}
@@ -390,8 +389,8 @@ async fn start_drain(api: &AdminApiState, nodes: &[NodeId], note: Option<String>
     }
 }
 
-/// Returns the commands that drain `nodes`, or an error response if the other nodes cannot take over their spans.
-async fn plan_drain(api: &AdminApiState, nodes: &[NodeId]) -> Result<Vec<ClusterCommand>, Box<Response>> {
+/// Returns the command that drains `nodes`, or an error response if the other nodes cannot take over their spans.
+async fn plan_drain(api: &AdminApiState, nodes: &[NodeId]) -> Result<ClusterCommand, Box<Response>> {
     let unavailable = |error: ProposeError| Box::new(error_response(StatusCode::SERVICE_UNAVAILABLE, error));
     let conflict = |reason: String| Box::new(error_response(StatusCode::CONFLICT, reason));
     let state = api.cluster.newest_state().await.map_err(unavailable)?;
@@ -404,7 +403,7 @@ async fn plan_drain(api: &AdminApiState, nodes: &[NodeId]) -> Result<Vec<Cluster
     // The disk reports are unknown for a moment after an election.
     api.cluster.wait_for_live_nodes().await.map_err(unavailable)?;
     check_drain_fits(&state, &api.cluster.heartbeat_reports(), nodes).map_err(|error| conflict(error.to_string()))?;
-    Ok(drain_commands(&state, nodes))
+    Ok(drain_command(&state, nodes))
 }
 
 /// Removes a node.

@@ -25,9 +25,6 @@ pub(crate) struct AdminApiState {
     pub(crate) progress: Arc<ProgressEstimator>,
     pub(crate) gc_progress: ReplicaGcProgress,
     pub(crate) restore: RestoreReport,
-    /// Held from the check of a drain until it is committed, so that each of two simultaneous drains counts the other.
-    /// Unlike `ClusterCommand::DrainOnto`, it also works during a rolling upgrade, but only for requests to this node.
-    pub(crate) drain_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// Responds with JSON built from the cluster state, or with 503 while there is no state.

@@ -215,7 +215,7 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
         warnings.extend(restore_hold_warnings(state, &api.engine));
         warnings.extend(bucket_warnings(state, &tiering_reports));
         warnings.extend(ZoneRisks::current(node).unwrap_or_default().warnings());
-        warnings.extend(weight_warning(state, node.weight()));
+        warnings.extend(weight_warning(state));
         warnings.extend(capacity::shortfall_warnings(
             state,
             &reports,

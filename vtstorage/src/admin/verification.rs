@@ -6,9 +6,7 @@ use crate::admin_response::{error_response, json_response};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use common_cluster::{
-    ClusterCommand, ClusterState, FeatureLevel, HeartbeatReports, NodeId, VerificationChange, VerificationRound,
-};
+use common_cluster::{ClusterCommand, ClusterState, HeartbeatReports, NodeId, VerificationChange, VerificationRound};
 use common_plan::query::scalar::format_rfc3339_seconds;
 use common_server::api::admin::AdminErrorResponse;
 use common_server::api::verification::{VerificationInfo, VerifyResponse};
@@ -72,9 +70,6 @@ pub(super) fn verification_info(state: &ClusterState, reports: &HeartbeatReports
 
 fn describe_progress(state: &ClusterState, reports: &HeartbeatReports) -> Option<String> {
     let verification = &state.verification;
-    if state.level < FeatureLevel::VERIFICATION {
-        return Some("waiting until all storage nodes run release 0.6.0 or later".to_owned());
-    }
     if verification.running.is_none() && !verification.is_requested {
         return verification
             .has_new_replicas

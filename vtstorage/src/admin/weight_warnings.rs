@@ -1,16 +1,11 @@
 //! Status warnings about node weights that cannot take effect.
 
-use common_cluster::{ClusterMember, ClusterState, FeatureLevel, NodeWeight, target_shares};
+use common_cluster::{ClusterMember, ClusterState, target_shares};
 
 /// A share may deviate from its weight by this fraction without a warning.
 const SHARE_TOLERANCE: f64 = 0.05;
 
-/// `own_weight` is the weight that this node was started with.
-pub(super) fn weight_warning(state: &ClusterState, own_weight: NodeWeight) -> Option<String> {
-    if state.level < FeatureLevel::SCALE_OUT {
-        return (!own_weight.is_default())
-            .then(|| format!("this node's weight of {own_weight} has no effect until all storage nodes are upgraded"));
-    }
+pub(super) fn weight_warning(state: &ClusterState) -> Option<String> {
     let members: Vec<&ClusterMember> = state.members.values().filter(|member| member.can_own_slots()).collect();
     if members.windows(2).all(|pair| pair[0].weight == pair[1].weight) {
         return None;
@@ -42,34 +37,27 @@ pub(super) fn weight_warning(state: &ClusterState, own_weight: NodeWeight) -> Op
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common_cluster::NodeId;
+    use common_cluster::{NodeId, NodeWeight};
     use vtstorage_raft::testing::state_with_zones;
 
-    /// Returns the warning of node 1, which has this weight.
-    fn warning(zones: &[&str], weight: &str, level: FeatureLevel) -> Option<String> {
+    /// Returns the warning if node 1 has this weight.
+    fn warning(zones: &[&str], weight: &str) -> Option<String> {
         let weight: NodeWeight = weight.parse().unwrap();
         let mut state = state_with_zones(zones);
-        state.level = level;
         state.settings.slots = 1024;
         state.members.get_mut(&NodeId(1)).unwrap().weight = weight;
-        weight_warning(&state, weight)
+        weight_warning(&state)
     }
 
     #[test]
     fn only_weights_without_full_effect_are_reported() {
-        let level = FeatureLevel::SCALE_OUT;
-        assert_eq!(warning(&[""; 3], "2", level), None);
-        assert_eq!(warning(&["a", "b", "b"], "1", level), None);
-        let too_large = warning(&[""; 3], "6", level).unwrap();
+        assert_eq!(warning(&[""; 3], "2"), None);
+        assert_eq!(warning(&["a", "b", "b"], "1"), None);
+        let too_large = warning(&[""; 3], "6").unwrap();
         assert!(
             too_large.contains("n1:1 (weight 6) gets 1024 slots instead of 1536"),
             "{too_large}"
         );
-        assert!(warning(&["a", "a", "b", "b"], "2", level).is_some());
-        assert!(
-            warning(&[""; 3], "2", FeatureLevel::RECOVERY)
-                .unwrap()
-                .contains("upgraded")
-        );
+        assert!(warning(&["a", "a", "b", "b"], "2").is_some());
     }
 }

@@ -36,7 +36,7 @@ pub(super) enum Shortfall {
     RecordedLoss(LossCause),
     #[error("its data does not descend from that backup, as after a restore of an earlier one")]
     Diverged,
-    #[error("it has no span counts, because a node had restarted or ran an earlier release")]
+    #[error("it has no span counts, for example because a node had restarted")]
     NotCounted,
     #[error("it is empty or less than half the size")]
     Smaller,

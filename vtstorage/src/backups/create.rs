@@ -38,7 +38,7 @@ impl BackupService {
             finished_erasures: Some(self.finished_erasures().await?),
             ..BackupRecord::default()
         };
-        self.store_record(name, &record, previous.as_ref()).await?;
+        location.write_record(name, &record, previous.as_ref()).await?;
         Ok(record.to_info(name))
     }
 
@@ -109,7 +109,7 @@ impl BackupService {
             accepts_loss,
             ..backup.record.clone()
         };
-        self.store_record(name, &record, Some(&backup)).await?;
+        location.write_record(name, &record, Some(&backup)).await?;
         let info = record.to_info(name);
         tracing::info!(name, info.bytes, info.uploaded_bytes, "created a backup");
         match self.list().await {

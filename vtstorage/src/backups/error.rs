@@ -12,7 +12,6 @@ use vtstorage_object_storage::BucketError;
 /// The reason why a backup operation failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum BackupError {
-    /// vtctl 0.5.0 recognizes this error by `no --backup.url`.
     #[error("this node has no --backup.url: set it on all storage nodes (see docs/operate/backup.md)")]
     NotConfigured,
     #[error("a backup name must have 1 to 64 letters, digits, '-' and '_', got {0:?}")]
@@ -56,7 +55,6 @@ pub(super) enum BackupError {
          permanently first. Nothing was changed"
     )]
     LiveOwner { deployment: String, host: String },
-    /// vtctl 0.5.0 recognizes this error by its first words.
     #[error(
         "found no backups of a predecessor. The other deployments here ({0}) may be restore tests, which must not be \
          taken over. Only if this deployment replaces one that is lost, give that id as an argument"

@@ -12,7 +12,7 @@ use crate::job::BackgroundJob;
 use crate::lifecycle::random_u64;
 use crate::ownership::{Lease, MARKER_READS_PER_PERIOD};
 use common_base::backoff::Backoff;
-use common_cluster::{BackupOwner, BackupOwnerChange, ClusterCommand, ClusterState, FeatureLevel};
+use common_cluster::{BackupOwner, BackupOwnerChange, ClusterCommand, ClusterState};
 use common_model::time::UnixNanos;
 use parking_lot::Mutex;
 use std::fs;
@@ -92,7 +92,7 @@ impl BackupService {
             }
             if !marker.exists() {
                 let is_needed = purpose != OwnershipPurpose::KeepLease || self.has_backups_to_guard(&owner).await?;
-                if !is_needed || state.level < FeatureLevel::SAFE_RESTORES {
+                if !is_needed {
                     return Ok((deployment, marker.version));
                 }
                 self.acquire_lease(&owner, marker).await?;
@@ -334,11 +334,7 @@ impl BackgroundJob for BackupLeaseJob<'_> {
 
     async fn step(&mut self) -> Result<(), BackupError> {
         let service = self.service;
-        let Some(state) = service
-            .metadata
-            .state()
-            .filter(|state| state.level >= FeatureLevel::SAFE_RESTORES)
-        else {
+        let Some(state) = service.metadata.state() else {
             return Ok(());
         };
         if service.ownership.inherited_jobs.get().is_none() {

@@ -7,41 +7,17 @@
 //! | `<name>.<n>` | A verification that changes the list of damaged objects |
 //!
 //! Each holds a whole record, and the last one in this order applies.
-//!
-//! Release 0.4.0 knows only `<name>`, which it writes at the start and then replaces. It reads our committed records
-//! as complete backups. It takes an attempt for an incomplete backup of another name, so its garbage collection waits.
 
 use super::CONCURRENT_SMALL_REQUESTS;
 use super::error::BackupError;
 use super::format::{BackupRecord, RECORDS_FOLDER, add_header, check_backup_name, strip_header};
 use super::location::{BackupCatalog, BackupLocation, StoredBackup};
-use super::service::BackupService;
-use common_cluster::FeatureLevel;
 use common_model::erasure::sha256;
 use futures::{StreamExt as _, stream};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Records by their object's name within the folder; `None` for a corrupt one.
 type RecordObjects = BTreeMap<String, Option<BackupRecord>>;
-
-impl BackupService {
-    /// Writes a record in a way that all members of this deployment understand.
-    pub(super) async fn store_record(
-        &self,
-        name: &str,
-        record: &BackupRecord,
-        previous: Option<&StoredBackup>,
-    ) -> Result<(), BackupError> {
-        let location = self.location()?;
-        let level = self.metadata.require_state()?.level;
-        // Members of release 0.4.0 find neither an attempt to upload to, nor a revision with damaged objects.
-        if level < FeatureLevel::SAFE_RESTORES && previous.is_none_or(|previous| previous.object == name) {
-            location.replace_record(name, record, previous).await
-        } else {
-            location.write_record(name, record, previous).await
-        }
-    }
-}
 
 impl BackupLocation {
     pub(super) async fn catalog(&self) -> Result<BackupCatalog, BackupError> {
@@ -68,14 +44,17 @@ impl BackupLocation {
         record.attempt_of = (!record.is_committed()).then(|| name.to_owned());
         let object = match previous {
             Some(previous) if previous.record.is_committed() => self.next_object(&revision_prefix(name)).await?,
-            // The backup was begun in the way of release 0.4.0.
-            Some(begun) if begun.object == name => return self.replace_record(name, &record, previous).await,
             Some(attempt) if record.is_committed() => return self.commit_attempt(attempt, &record).await,
             Some(_) => self.next_object(&attempt_prefix(name)).await?,
             None if record.is_committed() => name.to_owned(),
             None => format!("{}1", attempt_prefix(name)),
         };
-        self.create_record(name, &object, &record).await
+        self.create_record(name, &object, &record).await?;
+        // Release 0.4.0 stored an attempt as `<name>`, where it hides later attempts and blocks the commit.
+        if previous.is_some_and(|previous| previous.object == name && !previous.record.is_committed()) {
+            self.bucket.delete(record_path(name)).await?;
+        }
+        Ok(())
     }
 
     async fn commit_attempt(&self, attempt: &StoredBackup, record: &BackupRecord) -> Result<(), BackupError> {
@@ -99,25 +78,6 @@ impl BackupLocation {
     async fn create_record(&self, name: &str, object: &str, record: &BackupRecord) -> Result<(), BackupError> {
         let bytes = add_header(&serde_json::to_vec(record)?);
         if self.bucket.put_if_unchanged(&record_path(object), bytes, None).await? {
-            Ok(())
-        } else {
-            Err(BackupError::Conflict(name.to_owned()))
-        }
-    }
-
-    /// Writes a record as release 0.4.0 does, provided that the stored one is still `previous`.
-    pub(super) async fn replace_record(
-        &self,
-        name: &str,
-        record: &BackupRecord,
-        previous: Option<&StoredBackup>,
-    ) -> Result<(), BackupError> {
-        let path = record_path(name);
-        let stored = self.bucket.get_versioned(&path).await?;
-        let current = stored.as_ref().map(|stored| decode(&path, &stored.bytes)).transpose()?;
-        let is_unchanged = current.as_ref() == previous.map(|previous| &previous.record);
-        let bytes = add_header(&serde_json::to_vec(record)?);
-        if is_unchanged && self.bucket.put_if_unchanged(&path, bytes, stored.as_ref()).await? {
             Ok(())
         } else {
             Err(BackupError::Conflict(name.to_owned()))

@@ -154,7 +154,6 @@ impl BackupService {
             } else {
                 "The predecessor's backups already belong to this deployment"
             };
-            // vtctl 0.5.0 asks for no confirmation if the effect ends with these words.
             let effect = format!("{reason}, so there is nothing to take over.{erasures}");
             return Ok(BackupTakeOverResult {
                 effect,
@@ -210,7 +209,7 @@ impl BackupService {
         if let Some(predecessor) = self.owner(&state).predecessor {
             return Ok(Some(predecessor));
         }
-        // The state of an earlier release does not have the deployment id.
+        // A stored state may lack the deployment id.
         if !state.is_standalone() && !self.standalone_name.is_empty() {
             return Ok(Some(self.standalone_name.clone()));
         }

@@ -126,5 +126,5 @@ async fn set_damaged_objects(
         damaged_objects,
         ..backup.record.clone()
     };
-    service.store_record(&backup.name, &record, Some(backup)).await
+    location.write_record(&backup.name, &record, Some(backup)).await
 }

@@ -6,7 +6,7 @@
 use super::metadata_store::{MetadataError, MetadataStore};
 use crate::job::BackgroundJob;
 use common_base::backoff::Backoff;
-use common_cluster::{ClusterCommand, ClusterState, DownsamplingStage, FeatureLevel};
+use common_cluster::{ClusterCommand, ClusterState, DownsamplingStage};
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use metrics::{describe_gauge, gauge};
@@ -134,7 +134,7 @@ impl BackgroundJob for RestoreHoldJob {
         );
         let is_unconfirmed = state.restore_hold || state.tiering.awaits_takeover;
         gauge!("vt_restore_unconfirmed").set(f64::from(u8::from(is_unconfirmed)));
-        let may_release = state.restore_hold && self.metadata.is_leader() && state.level >= FeatureLevel::SAFE_RESTORES;
+        let may_release = state.restore_hold && self.metadata.is_leader();
         if may_release && restore_hold_warnings(&state, &self.engine).is_empty() {
             self.metadata.commit(ClusterCommand::ReleaseRestoreHold).await?;
         }

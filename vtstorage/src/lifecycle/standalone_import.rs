@@ -30,9 +30,7 @@ impl BackgroundJob for StandaloneImportJob {
     type Error = MetadataError;
 
     async fn step(&mut self) -> Result<(), MetadataError> {
-        let state = self.metadata.state();
-        let state = state.filter(|state| state.level >= FeatureLevel::RECOVERY);
-        let (Some(local), Some(state)) = (self.metadata.pending_import(), state) else {
+        let (Some(local), Some(state)) = (self.metadata.pending_import(), self.metadata.state()) else {
             return Ok(());
         };
         self.import(&local, &state).await
@@ -94,7 +92,7 @@ impl StandaloneImportJob {
 
     /// The cluster continues the store's backups, unless it has already written to the location under its own id.
     async fn import_backup_owner(&self, local: &ClusterState, state: &ClusterState) -> Result<(), MetadataError> {
-        if local.backup_owner.is_empty() || state.level < FeatureLevel::SAFE_RESTORES {
+        if local.backup_owner.is_empty() {
             return Ok(());
         }
         let mut owner = local.backup_owner.clone();
@@ -163,7 +161,7 @@ impl StandaloneImportJob {
             return Ok(());
         }
         for erasure in local.erasures.active() {
-            // A conversion by an earlier release kept the requests but deleted their lists. No node could apply them.
+            // A converted store may have requests without their lists. No node could apply them.
             if self.engine.erasure_step(erasure.request.id).is_some() {
                 let change = ErasureChange::Submit(erasure.request.clone().into());
                 self.metadata.commit(ClusterCommand::Erase(change)).await?;

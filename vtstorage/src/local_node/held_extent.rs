@@ -42,7 +42,7 @@ pub(super) fn fail_pull_unless_held(
 ) -> PullItemStream {
     let is_held = move || cluster.state().is_some_and(|state| may_serve(&cluster, &state, &pull));
     let check = move |item| match item {
-        Ok(PullItem::Step(_) | PullItem::End(_)) if !is_held() => Err(WriteError::Unavailable(
+        Ok(PullItem::Step(_) | PullItem::End) if !is_held() => Err(WriteError::Unavailable(
             "this node is no longer a replica of the requested data".to_owned(),
         )),
         item => item,

@@ -91,7 +91,7 @@ impl Donor {
         let engine = open(dir.path(), &[]);
         let cluster = Arc::new(single_node_cluster().await);
         let local = LocalNode::new(engine.clone(), engine.hints(1 << 20), cluster.clone(), Duration::ZERO);
-        let is_settled = |state: &ClusterState| state.tracks_hint_holders() && state.today.is_some();
+        let is_settled = |state: &ClusterState| state.today.is_some();
         let before = wait_for_state(&cluster, is_settled).await;
         for node in [2, 3] {
             let add = ClusterCommand::AddMember(new_member(node));
@@ -171,7 +171,7 @@ async fn a_pull_fails_if_its_spans_move_before_it_ends() {
         })
     };
     let mut unread = Vec::new();
-    for scope in [step, PullScope::All] {
+    for scope in [step, PullScope::Step(common_model::time::TimeRange::ALL)] {
         pull(scope).await.unwrap().try_collect::<Vec<_>>().await.unwrap();
         unread.push(pull(scope).await.unwrap());
     }
@@ -198,7 +198,7 @@ async fn a_node_that_was_drained_and_has_left_keeps_no_hints() {
     let cluster = Arc::new(single_node_cluster().await);
     let hints = engine.hints(1 << 20);
     let local = LocalNode::new(engine.clone(), hints.clone(), cluster.clone(), Duration::ZERO);
-    let is_settled = |state: &ClusterState| state.tracks_hint_holders() && state.today.is_some();
+    let is_settled = |state: &ClusterState| state.today.is_some();
     let before = wait_for_state(&cluster, is_settled).await;
     let id = cluster.id();
     let new_owner = NodeId(2);
@@ -401,7 +401,7 @@ async fn node_with_an_overdue_erasure_is_out_of_sync_but_not_down() {
         erasure: Some(erasure),
         ..LocalNode::new(engine.clone(), engine.hints(1 << 20), cluster.clone(), Duration::ZERO)
     };
-    let is_settled = |state: &ClusterState| state.tracks_hint_holders() && state.today.is_some();
+    let is_settled = |state: &ClusterState| state.today.is_some();
     let slots = wait_for_state(&cluster, is_settled).await.settings.slots;
     let id = ErasureId(1);
     let request = ErasureRequest {

@@ -100,7 +100,7 @@ async fn run(
     config.server.apply_memory_budget(budget, &mut flags);
     config.storage.apply_memory_budget(budget, &mut flags);
     config.tiering.bucket.apply_memory_budget(budget, &mut flags);
-    // These checks precede all writes to the data directory, so that the previous release can still be started on it.
+    // These checks precede all writes to the data directory, which the previous release then refuses to open.
     check_reachable(&flags, || known_nodes(&config))?;
     let (tls, credentials) = load_security_config(&config)?;
     let mut termination = ShutdownSignals::listen()?;
@@ -444,7 +444,6 @@ impl NodeComponents {
             progress: self.progress.clone(),
             gc_progress: self.transfers.gc_progress(),
             restore,
-            drain_lock: Arc::default(),
         }
     }
 

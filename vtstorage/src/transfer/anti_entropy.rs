@@ -5,8 +5,8 @@ use super::context::TransferContext;
 use super::error::TransferError;
 use super::pull::ReplicaPull;
 use common_cluster::{
-    ClusterState, DigestKind, Extent, FeatureLevel, NodeId, PullItem, PullScope, SlotSet, SpanPullRequest,
-    TransferStep, differing_slots, plan_peer_sync,
+    ClusterState, DigestKind, Extent, NodeId, PullItem, PullScope, SlotSet, SpanPullRequest, TransferStep,
+    differing_slots, plan_peer_sync,
 };
 use common_model::date::Date;
 use common_model::time::{TimeRange, UnixNanos};
@@ -110,12 +110,7 @@ impl ReplicaSync<'_> {
     /// Compares the range in steps, and fetches the slots that differ in each.
     async fn fetch_entry(&self, extent: &Extent, starts: TimeRange) -> Result<u64, TransferError> {
         let replicas = &self.context.replicas;
-        let day = starts.start.day();
-        self.ensure_current(extent, day)?;
-        if self.state.level < FeatureLevel::VERIFICATION {
-            let known = replicas.known_spans(extent.clone(), day.time_range()).await?;
-            return self.fetch(extent, PullScope::Day(day), day.time_range(), &known).await;
-        }
+        self.ensure_current(extent, starts.start.day())?;
         let mut spans = 0;
         let mut remaining = Some(starts);
         while let Some(range) = remaining {
@@ -124,7 +119,7 @@ impl ReplicaSync<'_> {
             let known = replicas.known_spans(extent.clone(), starts).await?;
             let differing = extent.within(&differing_slots(&step.digests, &known.digests));
             if !differing.is_empty() {
-                spans += self.fetch(&differing, PullScope::Step(starts), starts, &known).await?;
+                spans += self.fetch(&differing, starts, &known).await?;
             }
             remaining = range.after(step.end);
         }
@@ -141,15 +136,10 @@ impl ReplicaSync<'_> {
         ReplicaPull::describe_step(self.context, self.source, request, starts).await
     }
 
-    async fn fetch(
-        &self,
-        extent: &Extent,
-        scope: PullScope,
-        starts: TimeRange,
-        known: &KnownSpans,
-    ) -> Result<u64, TransferError> {
+    async fn fetch(&self, extent: &Extent, starts: TimeRange, known: &KnownSpans) -> Result<u64, TransferError> {
         let context = self.context;
-        let mut pull = ReplicaPull::open(context, self.source, self.request(extent, scope)).await?;
+        let request = self.request(extent, PullScope::Step(starts));
+        let mut pull = ReplicaPull::open(context, self.source, request).await?;
         let mut spans = 0;
         loop {
             let item = pull.next().await?;
@@ -157,7 +147,7 @@ impl ReplicaSync<'_> {
                 PullItem::Write(write) => write.payload.len(),
                 PullItem::Block(block) => block.len(),
                 PullItem::Step(_) => return Err(TransferError::OutsideExtent),
-                PullItem::End(_) => return Ok(spans),
+                PullItem::End => return Ok(spans),
             };
             context.require_repair_space(bytes as u64).await?;
             // Checked under the lock, so that no spans arrive after garbage collection has dropped their slot.

@@ -7,8 +7,7 @@ use super::cursor::TransferCursor;
 use super::error::TransferError;
 use super::step::StepCopier;
 use common_cluster::{
-    ClusterCommand, ClusterEvent, ClusterState, Extent, ExtentRange, FeatureLevel, MemberState, NodeId, SlotTransfer,
-    TransferSpec,
+    ClusterCommand, ClusterEvent, ClusterState, Extent, ExtentRange, MemberState, NodeId, SlotTransfer, TransferSpec,
 };
 use futures::FutureExt as _;
 use std::time::Duration;
@@ -115,29 +114,11 @@ impl TransferContext {
             throttle,
             interruption: self.wait_for_interruption(id).boxed(),
         };
-        if state.level < FeatureLevel::SCALE_OUT {
-            let step = new_copier(cursor.next_step_number()).copy_all().await?;
-            cursor.advance(&step, &step.digests);
-            return Ok(());
-        }
         // The first batch only lists the partitions.
         if cursor.next_range().is_none() {
-            cursor.has_leftovers = self.keep_leftovers(&state, &extent).await?;
+            cursor.has_leftovers = self.replicas.has_leftovers(extent.clone()).await?;
         }
         copy_batch(cursor, self.parallel_steps(throttle), new_copier).await
-    }
-
-    /// Returns true if this node has spans of the extent from former ownership. Drops them instead if the source may be
-    /// unable to compare their contents.
-    async fn keep_leftovers(&self, state: &ClusterState, extent: &Extent) -> Result<bool, TransferError> {
-        while self.replicas.has_leftovers(extent.clone()).await? {
-            if state.level >= FeatureLevel::VERIFICATION {
-                return Ok(true);
-            }
-            let spans = self.replicas.discard(extent.clone()).await?;
-            tracing::info!(spans, "dropped outdated spans of the slots of a transfer");
-        }
-        Ok(false)
     }
 
     /// Waits while transfers are paused or this node is stale. Hints may deliver spans of the extent to a stale node,

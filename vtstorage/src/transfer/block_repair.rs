@@ -217,7 +217,7 @@ impl BlockRepair {
         let is_repaired = |part: &CorruptPart| is_fully_repairable(part, &epochs, &plans);
         let (repaired, remaining): (Vec<CorruptPart>, Vec<CorruptPart>) = parts.into_iter().partition(is_repaired);
         self.context.replicas.sync().await?;
-        self.context.request_verification(&state).await?;
+        self.context.request_verification().await?;
         self.context.replicas.mark_repaired(repaired).await?;
         if !is_fully_available {
             self.partly_repaired.insert(day, remaining);
@@ -254,7 +254,7 @@ impl BlockRepair {
     }
 
     /// Returns each other member with the extents that no replica can supply. The placement does not record former
-    /// owners. Nodes of earlier releases send only spans of which they are replicas.
+    /// owners. Nodes of release 0.7.0 send only spans of which they are replicas.
     fn possible_former_owners(&self, state: &ClusterState, plans: &[ReadPlan]) -> Vec<(NodeId, Extent)> {
         if state.level < FeatureLevel::DURABILITY {
             return Vec::new();
@@ -316,7 +316,7 @@ impl BlockRepair {
         state: &ClusterState,
     ) -> Result<u64, TransferError> {
         let context = &*self.context.clone();
-        let ranges = TimeRange::disjoint_union(parts.iter().map(|part| start_times(part, state)).collect());
+        let ranges = TimeRange::disjoint_union(parts.iter().map(start_times).collect());
         let mut spans = 0;
         for &(source, ref extent) in sources {
             let sync = ReplicaSync { context, state, source };
@@ -329,9 +329,9 @@ impl BlockRepair {
     }
 }
 
-/// Returns the range to fetch for a corrupt part. Nodes of earlier releases send whole partitions.
-fn start_times(part: &CorruptPart, state: &ClusterState) -> TimeRange {
-    match part.starts.filter(|_| state.level >= FeatureLevel::VERIFICATION) {
+/// Returns the range to fetch for a corrupt part.
+fn start_times(part: &CorruptPart) -> TimeRange {
+    match part.starts {
         Some((first, last)) => TimeRange::new(UnixNanos(first), UnixNanos(last)),
         None => part.day.time_range(),
     }

@@ -8,8 +8,7 @@ use super::throttle::TransferThrottle;
 use crate::hints::ByteRateLimiter;
 use common_base::backoff::Backoff;
 use common_cluster::{
-    ClusterCommand, ClusterState, DownsamplingAttempt, DownsamplingChange, FeatureLevel, NodeId, PeerNode,
-    VerificationChange,
+    ClusterCommand, ClusterState, DownsamplingAttempt, DownsamplingChange, NodeId, PeerNode, VerificationChange,
 };
 use common_model::ids::Epoch;
 use std::sync::Arc;
@@ -74,14 +73,10 @@ impl TransferContext {
         Ok(is_sealed)
     }
 
-    /// Asks for a round of verification, unless some member does not support that.
-    pub(super) async fn request_verification(&self, state: &ClusterState) -> Result<(), ProposeError> {
-        if state.level >= FeatureLevel::VERIFICATION {
-            self.cluster
-                .propose(ClusterCommand::Verification(VerificationChange::Request))
-                .await?;
-        }
-        Ok(())
+    /// Asks for a round of verification.
+    pub(super) async fn request_verification(&self) -> Result<(), ProposeError> {
+        let command = ClusterCommand::Verification(VerificationChange::Request);
+        self.cluster.propose(command).await.map(drop)
     }
 
     /// Call this after a loss of spans. Returns the last epoch under which other replicas can have them.

@@ -75,8 +75,9 @@ impl TransferCursor {
 
     /// Records the step that began at the start of [`Self::next_range`]. `new_spans` were not copied before.
     pub(super) fn advance(&mut self, step: &TransferStep, new_spans: &BTreeMap<Slot, SlotDigest>) {
-        let remaining = self.remaining.get_or_insert_default();
-        if let Some(mut range) = remaining.pop().filter(|range| step.end < range.starts.end) {
+        if let Some(remaining) = &mut self.remaining
+            && let Some(mut range) = remaining.pop().filter(|range| step.end < range.starts.end)
+        {
             range.starts.start = UnixNanos(step.end.0 + 1);
             remaining.push(range);
         }

@@ -35,7 +35,7 @@ impl<'c> ReplicaPull<'c> {
         let extent = request.extent.clone();
         let idle_timeout = match request.scope {
             PullScope::NextStep { .. } | PullScope::Step(_) | PullScope::Digests(..) => STEP_IDLE_TIMEOUT,
-            PullScope::All | PullScope::Day(_) | PullScope::ReceivedWithin(_) => SOURCE_IDLE_TIMEOUT,
+            PullScope::Day(_) | PullScope::ReceivedWithin(_) => SOURCE_IDLE_TIMEOUT,
         };
         let items = source.pull(request).await.map_err(TransferError::Source)?;
         Ok(Self {
@@ -76,7 +76,7 @@ impl<'c> ReplicaPull<'c> {
     pub(super) async fn next_write(&mut self) -> Result<Option<ReplicaWrite>, TransferError> {
         match self.next().await? {
             PullItem::Write(write) => Ok(Some(write)),
-            PullItem::End(_) => Ok(None),
+            PullItem::End => Ok(None),
             PullItem::Block(_) | PullItem::Step(_) => Err(TransferError::OutsideExtent),
         }
     }

@@ -3,7 +3,6 @@
 use common_cluster::{PullItem, PullItemStream, PullScope, SpanPullRequest};
 use common_plan::contract::WriteError;
 use futures::{StreamExt as _, stream};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtstorage_engine::replicas::ReplicaStore;
 
@@ -25,21 +24,13 @@ pub(crate) fn serve_pull(replicas: Arc<dyn ReplicaStore>, pull: SpanPullRequest)
             };
             return Ok(stream::once(step).boxed());
         }
-        PullScope::Step(starts) => replicas.export_step(extent.clone(), starts)?,
-        PullScope::All | PullScope::Day(_) | PullScope::ReceivedWithin(_) => {
-            let writes = replicas.export(extent.clone(), scope);
+        PullScope::Step(starts) => replicas.export_step(extent, starts)?,
+        PullScope::Day(_) | PullScope::ReceivedWithin(_) => {
+            let writes = replicas.export(extent, scope);
             writes
                 .map(|write| write.map(PullItem::Write).map_err(WriteError::from))
                 .boxed()
         }
     };
-    let end = async move {
-        let digests = if scope == PullScope::All {
-            replicas.digest(extent).await
-        } else {
-            Ok(BTreeMap::new())
-        };
-        digests.map(PullItem::End).map_err(WriteError::from)
-    };
-    Ok(spans.chain(stream::once(end)).boxed())
+    Ok(spans.chain(stream::iter([Ok(PullItem::End)])).boxed())
 }

@@ -51,7 +51,7 @@ pub(super) struct StepCopier<'c> {
 
 impl StepCopier<'_> {
     /// Returns ranges that cover all start times, about one per partition of the source, and the size of its spans.
-    /// Earlier releases have no request for that, so this asks for a step of one span in each partition.
+    /// This asks for a step of one span in each partition.
     pub(super) async fn list_partitions(&mut self) -> Result<(Vec<TimeRange>, u64), TransferError> {
         let mut step = self.describe_step(UnixNanos(0), 1).await?;
         let bytes = step.bytes.saturating_add(step.later_bytes);
@@ -89,7 +89,7 @@ impl StepCopier<'_> {
             context
                 .require_space(step.bytes.saturating_mul(SPACE_PER_STEP_BYTE))
                 .await?;
-            self.fetch(differing, PullScope::Step(starts), starts).await?;
+            self.fetch(differing, starts).await?;
             stored = self.stored_digests(starts).await?;
         }
         // This also happens if spans expire or are erased during the step. The next attempt gets new digests.
@@ -105,22 +105,6 @@ impl StepCopier<'_> {
         starts: TimeRange,
     ) -> Result<BTreeMap<Slot, SlotDigest>, TransferError> {
         Ok(self.context.replicas.step_digest(self.extent.clone(), starts).await?)
-    }
-
-    /// Copies the whole extent in one step, as OTLP. Nodes of earlier releases support nothing else.
-    pub(super) async fn copy_all(mut self) -> Result<TransferStep, TransferError> {
-        let replicas = &self.context.replicas;
-        replicas.discard(self.extent.clone()).await?;
-        let digests = self.fetch(self.extent.clone(), PullScope::All, TimeRange::ALL).await?;
-        replicas.sync().await?;
-        if replicas.digest(self.extent.clone()).await? != digests {
-            return Err(TransferError::DigestMismatch);
-        }
-        Ok(TransferStep {
-            end: UnixNanos::MAX,
-            digests,
-            ..TransferStep::default()
-        })
     }
 
     /// Has the source choose the step that begins at `from`. It shares the free space and the rate limit with the other
@@ -174,17 +158,12 @@ impl StepCopier<'_> {
         Ok(differing_slots(&theirs?.digests, &ours?.digests))
     }
 
-    /// Stores all spans that the source sends, and returns the digests that end its response.
-    async fn fetch(
-        &mut self,
-        extent: Extent,
-        scope: PullScope,
-        starts: TimeRange,
-    ) -> Result<BTreeMap<Slot, SlotDigest>, TransferError> {
+    /// Stores all spans that the source sends.
+    async fn fetch(&mut self, extent: Extent, starts: TimeRange) -> Result<(), TransferError> {
         let context = self.context;
         let request = SpanPullRequest {
             extent: extent.clone(),
-            scope,
+            scope: PullScope::Step(starts),
             version: self.version,
             accepts_partial: false,
         };
@@ -203,7 +182,7 @@ impl StepCopier<'_> {
                     write_number += 1;
                     self.store_write(write, write_number).await?;
                 }
-                PullItem::End(digests) => return Ok(digests),
+                PullItem::End => return Ok(()),
                 PullItem::Step(_) => return Err(TransferError::OutsideExtent),
             }
         }

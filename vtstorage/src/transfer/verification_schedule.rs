@@ -3,7 +3,7 @@
 use super::context::{POLL_INTERVAL, REPAIR_BACKOFF, TransferContext};
 use crate::job::BackgroundJob;
 use common_base::backoff::Backoff;
-use common_cluster::{ClusterCommand, ClusterState, FeatureLevel, VerificationChange};
+use common_cluster::{ClusterCommand, ClusterState, VerificationChange};
 use common_model::ids::Epoch;
 use common_model::time::UnixNanos;
 use std::sync::Arc;
@@ -34,10 +34,7 @@ impl BackgroundJob for VerificationScheduler {
 
     async fn step(&mut self) -> Result<(), ProposeError> {
         let cluster = self.context.cluster.clone();
-        let Some(state) = cluster
-            .state()
-            .filter(|state| state.level >= FeatureLevel::VERIFICATION)
-        else {
+        let Some(state) = cluster.state() else {
             return Ok(());
         };
         if !cluster.in_sync() || state.verification.running.is_some() {
@@ -46,7 +43,7 @@ impl BackgroundJob for VerificationScheduler {
         let now = Duration::from_nanos(UnixNanos::now().0).as_secs();
         if Instant::now() >= self.next_search {
             if !state.verification.is_requested && self.needs_round(&state, now) {
-                self.context.request_verification(&state).await?;
+                self.context.request_verification().await?;
             }
             self.follows_crash = false;
             self.next_search = Instant::now() + SEARCH_INTERVAL;

@@ -10,9 +10,7 @@ use super::error::TransferError;
 use super::pull::ReplicaPull;
 use crate::job::BackgroundJob;
 use common_base::backoff::Backoff;
-use common_cluster::{
-    ClusterState, Extent, FeatureLevel, MemberState, NodeId, PullScope, SpanPullRequest, plan_peer_sync,
-};
+use common_cluster::{ClusterState, Extent, MemberState, NodeId, PullScope, SpanPullRequest, plan_peer_sync};
 use common_model::ids::Epoch;
 use common_model::time::UnixNanos;
 use std::collections::BTreeMap;
@@ -24,9 +22,6 @@ use vtstorage_engine::store::{CorruptPart, Engine};
 /// A replica may have received spans this much earlier than this node, because clients retry a request for several
 /// minutes. Clocks may also have been adjusted in between.
 const ARRIVAL_TIME_MARGIN: Duration = Duration::from_secs(600);
-
-/// The feature level from which nodes can export spans by arrival time.
-const PULL_BY_ARRIVAL_LEVEL: FeatureLevel = FeatureLevel(2);
 
 /// Background task that fetches the spans lost from the WAL from other replicas.
 pub(super) struct LostWalRepair {
@@ -99,7 +94,7 @@ impl LostWalRepair {
         // Sync before the record of the loss is deleted. Otherwise a crash in between would lose the spans again,
         // unnoticed.
         self.context.replicas.sync().await?;
-        self.context.request_verification(&state).await?;
+        self.context.request_verification().await?;
         self.engine.mark_repaired(vec![part]).await?;
         self.context.metrics.repaired_spans.increment(spans);
         self.current_loss = None;
@@ -120,15 +115,13 @@ impl LostWalRepair {
         for (from, shared) in sources {
             // An entry is read, moved and dropped as a whole, so a span that is only in another entry is missing.
             for entry in state.split_by_entry(shared) {
-                for scope in pull_scopes(state, since, age) {
-                    let request = SpanPullRequest {
-                        extent: entry.clone(),
-                        scope,
-                        version: state.version,
-                        accepts_partial: false,
-                    };
-                    spans += self.fetch_entry(*from, request).await?;
-                }
+                let request = SpanPullRequest {
+                    extent: entry,
+                    scope: PullScope::ReceivedWithin(age),
+                    version: state.version,
+                    accepts_partial: false,
+                };
+                spans += self.fetch_entry(*from, request).await?;
             }
         }
         Ok(spans)
@@ -147,14 +140,4 @@ impl LostWalRepair {
         }
         Ok(spans)
     }
-}
-
-/// Returns the scopes to pull. During an upgrade, nodes may support only pulls by day, which miss late spans of earlier
-/// days.
-fn pull_scopes(state: &ClusterState, since: UnixNanos, age: Duration) -> Vec<PullScope> {
-    if state.level >= PULL_BY_ARRIVAL_LEVEL {
-        return vec![PullScope::ReceivedWithin(age)];
-    }
-    let days = since.day().saturating_sub(1).through(UnixNanos::now().day() + 1);
-    days.map(PullScope::Day).collect()
 }

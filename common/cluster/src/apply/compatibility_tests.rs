@@ -133,7 +133,6 @@ fn commands_have_the_same_encoding_and_effect_as_in_the_first_release() {
         let encoded = json(command);
         golden::assert_text_matches(GOLDEN_FILE, &format!("{index} command"), &encoded);
         assert_eq!(&serde_json::from_str::<ClusterCommand>(&encoded).unwrap(), command);
-        assert_eq!(command.level(), FeatureLevel::FIRST, "{command:?}");
         let outcome = apply(&mut state, command);
         golden::assert_text_matches(GOLDEN_FILE, &format!("{index} outcome"), &json(&outcome));
         let released = golden::load_sample(GOLDEN_FILE, &format!("{index} state"), || json(&state));
@@ -142,7 +141,7 @@ fn commands_have_the_same_encoding_and_effect_as_in_the_first_release() {
         assert_eq!(
             without_lost_counts(state.clone()),
             released,
-            "{command:?} leads to another state than in the first release, whose nodes are members during an upgrade. \
+            "{command:?} leads to another state than in the first release, whose stored logs are replayed after an upgrade. \
              Add a command with a level of its own (cluster/state/command.rs) instead of changing what this one does"
         );
     }

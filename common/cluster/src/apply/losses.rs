@@ -6,7 +6,7 @@ use crate::{
 
 /// Runs after every command that has changed the state.
 pub(super) fn reconcile(state: &mut ClusterState, command: &ClusterCommand, events: &[ClusterEvent]) {
-    // Members of earlier releases must reach the same state.
+    // Members of release 0.7.0 must reach the same state.
     if state.level < FeatureLevel::DURABILITY {
         return;
     }

@@ -400,7 +400,7 @@ fn next_epoch(state: &mut ClusterState, epoch: Epoch) -> Result<Vec<ClusterEvent
 }
 
 /// Raises the feature level, but only if the members are still those that were polled. A node that has joined since may
-/// run an earlier release.
+/// not support it.
 fn raise_level(
     state: &mut ClusterState,
     level: FeatureLevel,

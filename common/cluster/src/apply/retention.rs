@@ -22,7 +22,7 @@ pub(super) fn drop_days_before(state: &mut ClusterState, day: Date) -> Result<Ve
             let oldest_by_space = state.oldest_day_by_space.max(day);
             Ok(set_oldest_day_by_space(state, oldest_by_space))
         }
-        // Nodes of the first release may be members, and they must reach the same state.
+        // A stored log of level 1 must lead to the state that it led to when it was written.
         None => {
             let oldest = state.oldest_day.max(day);
             Ok(set_oldest(state, oldest))
@@ -162,7 +162,7 @@ pub(super) fn release_restore_hold(state: &mut ClusterState) -> Vec<ClusterEvent
 
 fn set_oldest(state: &mut ClusterState, day: Date) -> Vec<ClusterEvent> {
     let previous_day = std::mem::replace(&mut state.oldest_day, day);
-    // Members of earlier releases delete immediately, and all replicas must hold the same spans.
+    // In a stored log of a lower level, the days were deleted immediately.
     if state.level >= FeatureLevel::TRASH {
         state
             .trash
@@ -328,7 +328,7 @@ mod tests {
             ClusterCommand::Tenant(TenantChange::Set { tenant, policy })
         };
         let empty = || ClusterCommand::EmptyTrash { before: Date::MAX };
-        let mut state = cluster_with_history(FeatureLevel::TENANTS);
+        let mut state = cluster_with_history(FeatureLevel::BASELINE);
         assert_eq!(
             stored(&mut state, &[set_tenant_retention(Some(30)), set_retention(1), empty()]),
             (TODAY - 30, 2)

@@ -107,7 +107,7 @@ pub(super) fn report_explicit_flags(
         pending: member.pending.retention_seconds,
         settled: settled.retention_seconds,
     };
-    // The first release ignored a changed retention flag and had no command for it, so on upgrade the flag is applied
+    // A stored state of level 1 has ignored a changed retention flag and had no command for it, so the flag is applied
     // as intended. The replication factor, however, may have been set by a command.
     let is_first_report = state.members.values().all(|member| member.flags.is_none());
     replication.on_node_start(explicit.replication_factor, false);
@@ -167,8 +167,8 @@ pub(super) fn confirm_disk_limit(state: &mut ClusterState, limit: DiskLimit) -> 
     event_if(changed, ClusterEvent::SettingsChanged)
 }
 
-/// Records a node's flags and applies the changed values, as release 0.2.0 does. Once no member runs that
-/// release, this delegates to [`report_explicit_flags`].
+/// Records a node's flags and applies the changed values, for stored logs. From the level of
+/// confirmations on, this delegates to [`report_explicit_flags`].
 ///
 /// A value counts as changed if it differs both from this node's previous report and from the value last taken from
 /// flags. The first condition preserves an operator's setting across restarts with unchanged flags. The second
@@ -200,7 +200,7 @@ pub(super) fn report_flags(
         settings.replication_factor = state.settings.replication_factor;
     }
     let retention = before.map(|before| before.retention_seconds);
-    // The first release ignored a changed retention flag and had no command for it. On upgrade, a longer retention is
+    // At level 1, a changed retention flag was ignored and there was no command for it. On upgrade, a longer retention is
     // therefore applied as intended. A shorter one is not, because no one expects an upgrade to delete data.
     let was_ignored = is_first_report && restarted && flags.retention_seconds > state.settings.retention_seconds;
     if was_ignored {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 pub(super) fn reconcile(state: &mut ClusterState, events: &[ClusterEvent]) {
     let moved_before = state.tiering.cold_before();
     let is_settled = state.tiering.bucket_only_before == moved_before && state.tiering.read_before >= moved_before;
-    // Members of earlier releases must reach the same state.
+    // A stored log of a lower level must lead to the state that it led to when it was written.
     if state.level < FeatureLevel::RECOVERY || is_settled {
         return;
     }

@@ -31,18 +31,15 @@ pub struct NodeTenantUsage {
 /// Selects the spans of an extent that a node fetches.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PullScope {
-    /// All spans, because the node is becoming a replica while some members do not support steps.
-    All,
     /// The spans of one day, because the node is a replica and has lost some of them.
     Day(Date),
     /// At least the spans received within this duration before now, because the node's WAL has lost some of them.
     ReceivedWithin(Duration),
-    /// No spans, but the description of the step of a transfer that begins at the start time `from`. Requires
-    /// [`crate::FeatureLevel::SCALE_OUT`].
+    /// No spans, but the description of the step of a transfer that begins at the start time `from`.
     NextStep { from: UnixNanos, max_bytes: u64 },
     /// The spans that start within the range of such a step. The source may send them as blocks.
     Step(TimeRange),
-    /// No spans, but a [`TransferStep`] with digests. Requires [`crate::FeatureLevel::VERIFICATION`].
+    /// No spans, but a [`TransferStep`] with digests.
     Digests(DigestKind, TimeRange),
 }
 
@@ -75,7 +72,6 @@ pub struct TransferStep {
 pub struct SpanPullRequest {
     /// The data to fetch. Its epochs must be sealed.
     pub extent: Extent,
-    /// Only the response for [`PullScope::All`] ends with digests.
     pub scope: PullScope,
     /// A state version in which the epochs are sealed. The source must apply it before it sends anything.
     pub version: u64,
@@ -92,8 +88,8 @@ pub enum PullItem {
     Block(Bytes),
     /// The only item of the response to [`PullScope::NextStep`] and [`PullScope::Digests`].
     Step(TransferStep),
-    /// The last item: the digests of all non-empty slots in the extent.
-    End(BTreeMap<Slot, SlotDigest>),
+    /// The last item of a response with spans.
+    End,
 }
 
 /// The response to a pull. A stream of spans that ends without [`PullItem::End`] is broken.

@@ -3,7 +3,7 @@
 
 use super::space::{ShareChange, SpaceForecast};
 use crate::state::rejection::{CommandRejection, require_member};
-use crate::{ClusterCommand, ClusterState, FeatureLevel, HeartbeatReports, MemberState, NodeId, next_placement};
+use crate::{ClusterCommand, ClusterState, HeartbeatReports, MemberState, NodeId, next_placement};
 
 /// A drain would give some node more spans than it has space for.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -73,20 +73,17 @@ pub fn check_drain_fits(
         .map_or(Ok(()), Err)
 }
 
-/// Returns the commands that drain `nodes`, once they have passed the checks in `state`. A drain that is committed in
-/// between makes them fail, unless some member runs a release without that condition.
-pub fn drain_commands(state: &ClusterState, nodes: &[NodeId]) -> Vec<ClusterCommand> {
-    if state.level < FeatureLevel::SCALE_OUT {
-        return nodes.iter().map(|node| ClusterCommand::Drain { node: *node }).collect();
-    }
+/// Returns the command that drains `nodes`, once they have passed the checks in `state`. A drain that is committed in
+/// between makes it fail.
+pub fn drain_command(state: &ClusterState, nodes: &[NodeId]) -> ClusterCommand {
     let remaining = state
         .members
         .values()
         .filter(|member| member.is_active() && !nodes.contains(&member.id));
-    vec![ClusterCommand::DrainOnto {
+    ClusterCommand::DrainOnto {
         nodes: nodes.to_vec(),
         remaining: remaining.map(|member| member.id).collect(),
-    }]
+    }
 }
 
 #[cfg(test)]
@@ -170,8 +167,8 @@ mod tests {
     #[test]
     fn second_of_two_simultaneous_drains_must_be_checked_again() {
         let mut state = state_after_join(6, 6);
-        let first = drain_commands(&state, &[NodeId(6)]).remove(0);
-        let second = drain_commands(&state, &[NodeId(4), NodeId(5)]).remove(0);
+        let first = drain_command(&state, &[NodeId(6)]);
+        let second = drain_command(&state, &[NodeId(4), NodeId(5)]);
         let active_count = |state: &ClusterState| state.members.values().filter(|member| member.is_active()).count();
         state.apply(&first).unwrap();
         assert!(
@@ -181,16 +178,8 @@ mod tests {
         assert_eq!(state.apply(&second), Err(CommandRejection::NoLongerActive(NodeId(6))));
         assert_eq!(active_count(&state), 5);
 
-        let checked_again = drain_commands(&state, &[NodeId(4), NodeId(5)]).remove(0);
+        let checked_again = drain_command(&state, &[NodeId(4), NodeId(5)]);
         state.apply(&checked_again).unwrap();
         assert_eq!(active_count(&state), 3);
-    }
-
-    #[test]
-    fn drain_uses_the_released_command_during_an_upgrade() {
-        let mut state = cluster(2, 3);
-        state.level = FeatureLevel::FIRST;
-        let node = NodeId(1);
-        assert_eq!(drain_commands(&state, &[node]), [ClusterCommand::Drain { node }]);
     }
 }

@@ -4,8 +4,8 @@
 use super::history::zone_count;
 use super::space::{ShareChange, SpaceForecast, SpaceShortfall};
 use crate::{
-    ClusterMember, ClusterState, FeatureLevel, HeartbeatReports, MemberState, NodeId, PlacementEntry, Slot, SlotSet,
-    TransferSpec, estimate_slot_bytes, is_short_of_space, pending_replica_changes,
+    ClusterMember, ClusterState, HeartbeatReports, MemberState, NodeId, PlacementEntry, Slot, SlotSet, TransferSpec,
+    estimate_slot_bytes, is_short_of_space, pending_replica_changes,
 };
 use common_model::ids::Epoch;
 use std::cell::OnceCell;
@@ -315,9 +315,7 @@ impl TransferPlanner<'_> {
 
     fn max_slots(&self, group: &TransferGroupKey, limits: RebalanceLimits) -> usize {
         let frees_space = group.priority != TransferPriority::Repair && self.is_nearly_full(group.from);
-        // Below this level, a transfer is one step, which starts over after any interruption.
-        let is_resumable = self.state.level >= FeatureLevel::SCALE_OUT;
-        if frees_space || self.is_nearly_full(group.to) || !is_resumable {
+        if frees_space || self.is_nearly_full(group.to) {
             limits.slots.clamp(1, SMALL_TRANSFER_SLOTS)
         } else {
             limits.slots.max(1)

@@ -27,7 +27,7 @@ pub struct HeartbeatReport {
     pub is_transfer_waiting: bool,
     /// True if its restore flags had no effect, or its restore was incomplete.
     pub has_restore_warnings: bool,
-    /// Disk capacity; `None` from nodes of earlier releases.
+    /// Disk capacity; `None` if the node does not monitor it.
     pub capacity: Option<DiskCapacity>,
     pub position: NodeLogPosition,
 }

@@ -119,8 +119,8 @@ pub enum ClusterCommand {
     SetSettings(ClusterSettings),
     /// Sets the retention period at an operator's request.
     SetRetention { seconds: u64 },
-    /// The form of [`Self::ReportExplicitFlags`] sent by members of an earlier release, which do not distinguish
-    /// defaults from explicit flags. While such a member exists, every changed value applies to the whole cluster.
+    /// Occurs only in stored logs: the form of [`Self::ReportExplicitFlags`] that does not distinguish defaults from
+    /// explicit flags.
     ReportFlags {
         node: NodeId,
         flags: ResolvedFlags,
@@ -154,8 +154,8 @@ pub enum ClusterCommand {
     /// An operator confirms that partitions may be deleted to meet this limit, on all nodes where it is pending.
     #[serde(rename = "AcceptLimit")]
     ConfirmDiskLimit(DiskLimit),
-    /// A disk has no space for the days before this one, so all nodes drop them. The first release also uses this
-    /// command for age-based retention.
+    /// A disk has no space for the days before this one, so all nodes drop them. In stored logs of level 1, it also
+    /// stands for age-based retention.
     SetOldestDay(Date),
     /// Restores days that were dropped for lack of disk space, from this day on, unless they are past their retention.
     #[serde(rename = "KeepAgainFrom")]
@@ -235,7 +235,7 @@ pub enum ClusterCommand {
     SetTransferRate { bytes_per_second: Option<u64> },
     /// Requests, begins or advances a comparison of all replicas.
     Verification(VerificationChange),
-    /// Accepts a loss at once, whatever copies exist. Only members of earlier releases send this.
+    /// Accepts a loss at once, whatever copies exist. Members of release 0.7.0 send this.
     AcceptLoss,
     /// Gives a restored cluster its final id. Does nothing unless the cluster still has the `provisional` one.
     AssignClusterId { provisional: ClusterId, cluster: ClusterId },
@@ -289,64 +289,50 @@ pub enum ClusterCommand {
 
 impl ClusterCommand {
     /// Returns the feature level that the cluster must have reached before this command may be proposed. A new command
-    /// gets the next level. So does a new field of a command, because an earlier release would ignore it and reach a
-    /// different state.
+    /// gets the next level. So does a new field of a command, because a member that lacks the field would ignore it
+    /// and reach a different state.
     pub fn level(&self) -> FeatureLevel {
         match self {
-            // The leader proposes this once all members have reported support for the level.
-            Self::RaiseLevel { level, .. } => *level,
-            Self::RegisterHintHolder { .. } | Self::AbandonHints { .. } => FeatureLevel::HINT_HOLDERS,
-            Self::SetRetention { .. }
-            | Self::ReportFlags { .. }
-            | Self::RestoreDaysFrom(_)
-            | Self::SetToday { .. }
-            | Self::AcquireRemoteWriteLease(_) => FeatureLevel(2),
-            Self::MarkRolledBack { .. } => FeatureLevel(3),
-            Self::ReportRollback { .. }
-            | Self::ShareKey { .. }
-            | Self::ReportStateLoss { .. }
-            | Self::RejoinBranch { .. }
-            | Self::ReportExplicitFlags { .. }
-            | Self::SetPendingDiskLimit { .. }
-            | Self::ConfirmDiskLimit(_)
-            | Self::SetDiskPressure { .. } => FeatureLevel::CONFIRMATIONS,
-            Self::AgeTrash(_) | Self::EmptyTrash { .. } => FeatureLevel::TRASH,
-            Self::KeepHistory { .. } | Self::DrainOnto { .. } => FeatureLevel::SCALE_OUT,
-            Self::Slowness { .. } => FeatureLevel::SCALE_OUT,
-            Self::ReleaseRestoreHold => FeatureLevel::SAFE_RESTORES,
-            Self::Erase(_) => FeatureLevel::ERASURE,
-            Self::Tenant(_) => FeatureLevel::TENANTS,
-            Self::BindTenantName { .. } => FeatureLevel::ACCESS,
-            Self::ReopenFinalPartitions(_) => FeatureLevel::SAFE_RESTORES,
-            Self::Downsampling(DownsamplingChange::Adopt(imported)) if !imported.reopened.is_empty() => {
-                FeatureLevel::SAFE_RESTORES
-            }
-            Self::Downsampling(_) => FeatureLevel::DOWNSAMPLING,
-            Self::Tiering(change) => change.level(),
-            Self::ReportLifecycle { .. } | Self::ReopenPartitions(_) => FeatureLevel::RECOVERY,
-            Self::BackupOwner(_) => FeatureLevel::SAFE_RESTORES,
-            Self::AssignClusterId { .. } => FeatureLevel::SAFE_RESTORES,
-            Self::SetReaders(_) => FeatureLevel::SCALE_OUT,
-            Self::SetWeights(_) => FeatureLevel::SCALE_OUT,
-            Self::SetTransferRate { .. } | Self::Verification(_) => FeatureLevel::VERIFICATION,
             Self::RequestLossAcceptance
             | Self::ReportCopiesFetched { .. }
             | Self::RequestReclaim
             | Self::ReportReclaimed { .. }
             | Self::RecordLosses(_) => FeatureLevel::DURABILITY,
-            Self::RevokeSessions(_) => FeatureLevel::ACCESS,
+            Self::BindTenantName { .. } | Self::RevokeSessions(_) => FeatureLevel::ACCESS,
             Self::Init { .. }
             | Self::AddMember(_)
             | Self::UpdateMember { .. }
             | Self::MarkStale { .. }
+            | Self::RegisterHintHolder { .. }
+            | Self::AbandonHints { .. }
+            | Self::MarkRolledBack { .. }
+            | Self::ReportRollback { .. }
+            | Self::ReportStateLoss { .. }
+            | Self::RejoinBranch { .. }
             | Self::BeginClearStale { .. }
             | Self::ClearStale { .. }
             | Self::SetFull { .. }
+            | Self::SetDiskPressure { .. }
             | Self::SetStopped { .. }
+            | Self::SetWeights(_)
             | Self::SetSettings(_)
+            | Self::SetRetention { .. }
+            | Self::ReportFlags { .. }
+            | Self::ReportExplicitFlags { .. }
+            | Self::ReportLifecycle { .. }
+            | Self::ReopenPartitions(_)
+            | Self::ReopenFinalPartitions(_)
+            | Self::SetPendingDiskLimit { .. }
+            | Self::ConfirmDiskLimit(_)
             | Self::SetOldestDay(_)
+            | Self::RestoreDaysFrom(_)
+            | Self::AgeTrash(_)
+            | Self::EmptyTrash { .. }
+            | Self::ReleaseRestoreHold
+            | Self::SetToday { .. }
             | Self::Place { .. }
             | Self::Drain { .. }
+            | Self::DrainOnto { .. }
             | Self::Remove { .. }
             | Self::Rejoin { .. }
             | Self::SetDown { .. }
@@ -357,10 +343,24 @@ impl ClusterCommand {
             | Self::CompleteTransfer { .. }
             | Self::CancelTransfer { .. }
             | Self::Release { .. }
+            | Self::SetReaders(_)
+            | Self::BackupOwner(_)
             | Self::PauseTransfers { .. }
+            | Self::KeepHistory { .. }
+            | Self::SetTransferRate { .. }
+            | Self::Verification(_)
             | Self::AcceptLoss
+            | Self::AssignClusterId { .. }
             | Self::NextEpoch { .. }
-            | Self::Barrier => FeatureLevel::FIRST,
+            | Self::AcquireRemoteWriteLease(_)
+            | Self::Erase(_)
+            | Self::Tenant(_)
+            | Self::Downsampling(_)
+            | Self::Tiering(_)
+            | Self::Slowness { .. }
+            | Self::Barrier
+            | Self::RaiseLevel { .. }
+            | Self::ShareKey { .. } => FeatureLevel::BASELINE,
         }
     }
 }

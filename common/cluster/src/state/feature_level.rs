@@ -1,6 +1,9 @@
 //! Feature levels: the commands that all members of a cluster support. During a rolling upgrade, members run two
 //! different releases, and a node's Raft state machine halts on a command that it cannot decode. A new command is
 //! therefore only proposed once no member runs a release that lacks it.
+//!
+//! The levels below [`FeatureLevel::BASELINE`] matter only to the state machine, which must replay stored Raft logs
+//! with the result that they had when they were written.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +14,7 @@ use serde::{Deserialize, Serialize};
 pub struct FeatureLevel(pub u32);
 
 impl FeatureLevel {
-    /// The level of the first release, which has no notion of levels.
+    /// The level of a state before its first raise.
     pub const FIRST: Self = Self(1);
     /// Stale markers record the nodes that store hints.
     pub const HINT_HOLDERS: Self = Self(2);
@@ -22,20 +25,12 @@ impl FeatureLevel {
     pub const CONFIRMATIONS: Self = Self(4);
     /// Expired partitions stay in the trash for a while.
     pub const TRASH: Self = Self(5);
-    /// Spans can be erased, and nodes attach detached events to their spans.
-    pub const ERASURE: Self = Self(6);
-    /// Tenants can have their own retention and quota.
-    pub const TENANTS: Self = Self(7);
-    /// Partitions can be made read-only and downsampled by retention rules.
-    pub const DOWNSAMPLING: Self = Self(8);
     /// Partitions can be moved to object storage.
     pub const TIERING: Self = Self(9);
     /// Recovery: bucket ownership, cluster-wide lifecycle settings.
     pub const RECOVERY: Self = Self(10);
     /// Slots have assigned readers, nodes have weights, and history can stay where it was written.
     pub const SCALE_OUT: Self = Self(11);
-    /// Each restore has its own identity, and backups belong to a deployment.
-    pub const SAFE_RESTORES: Self = Self(12);
     /// Replicas are verified, and the rate of transfers is a cluster setting.
     pub const VERIFICATION: Self = Self(13);
     /// Copies of lost spans are fetched before the loss is accepted. The state records losses, evictions and requests to
@@ -43,6 +38,9 @@ impl FeatureLevel {
     pub const DURABILITY: Self = Self(14);
     /// The state records ended sessions and the names of tenants.
     pub const ACCESS: Self = Self(15);
+    /// The lowest level that a member must support. The leader raises a cluster to it before any other command, and
+    /// a node uses no state below it, so only the later levels need checks.
+    pub const BASELINE: Self = Self::VERIFICATION;
     /// The highest level that this binary supports.
     pub const NEWEST: Self = Self::ACCESS;
 }

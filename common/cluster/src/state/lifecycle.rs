@@ -29,9 +29,7 @@ pub struct TieringSchedule {
 /// The reason why a setting must not be acted on yet. Each variant holds the address of a member.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum LifecycleBlocker {
-    #[error(
-        "{0} has not reported its lifecycle flags: upgrade all storage nodes, and start or remove those that are down"
-    )]
+    #[error("{0} has not reported its lifecycle flags: start or remove the storage nodes that are down")]
     NotReported(String),
     #[error("{0} was started without --bucket.url")]
     NoBucket(String),

@@ -70,7 +70,7 @@ pub struct ClusterMember {
     #[serde(rename = "asked")]
     pub pending: MemberPendingChanges,
     /// The nodes that may store hints for this one while it is stale. `None` means any node, because the marker was set
-    /// under an earlier release.
+    /// at feature level 1.
     #[serde(default)]
     pub hint_holders: Option<BTreeSet<NodeId>>,
     /// Number of disk rollbacks that the node has detected. Only visible to storage nodes.

@@ -176,8 +176,8 @@ pub struct ClusterState {
     /// not age. Only visible to storage nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restore_hold: bool,
-    /// No writes, not even hints, are accepted under this or an earlier epoch. In the state of an earlier release it
-    /// defaults to 0, an epoch that a cluster never writes under.
+    /// No writes, not even hints, are accepted under this or an earlier epoch. In a stored state without this field,
+    /// it is 0, an epoch that a cluster never writes under.
     #[serde(default)]
     pub sealed: Epoch,
     /// The version at which the current epoch started.
@@ -329,7 +329,7 @@ impl ClusterState {
     }
 
     /// True if a node must be registered in the state before it stores hints.
-    pub fn tracks_hint_holders(&self) -> bool {
+    pub(crate) fn tracks_hint_holders(&self) -> bool {
         self.level >= FeatureLevel::HINT_HOLDERS
     }
 

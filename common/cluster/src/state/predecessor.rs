@@ -102,7 +102,7 @@ pub enum RecoveryChange {
         unfinished: BTreeSet<Date>,
     },
     Adopt(Box<PartitionAdoption>),
-    /// The ownership markers of these folders now name this store. Only earlier releases propose it.
+    /// The ownership markers of these folders now name this store. Occurs only in stored logs.
     Claim {
         folders: BTreeSet<String>,
     },

@@ -9,8 +9,7 @@ use common_plan::query::{QueryPlan, QueryShape};
 use common_plan::wire::{WireSchema, decode_plan, encode_plan};
 use serde::{Deserialize, Serialize};
 
-/// Wire schema of the plans in the cluster state. It must never change: all members support it from
-/// [`crate::FeatureLevel::DOWNSAMPLING`] on.
+/// Wire schema of the plans in the cluster state. It must never change, because stored rules use it.
 const RULE_PLAN_SCHEMA: WireSchema = WireSchema::V3;
 
 /// The retention rules of a cluster or a standalone store.

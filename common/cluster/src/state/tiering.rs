@@ -9,8 +9,8 @@
 //! it then has two variants for a while, and the same record in [`DownsamplingState`] selects the visible one.
 
 use crate::{
-    CountdownTick, DownsamplingRecord, DownsamplingStage, DownsamplingState, FeatureLevel, NodeId, PredecessorFolder,
-    RecoveryChange, RetentionRules, SlotDigest, SlotSet,
+    CountdownTick, DownsamplingRecord, DownsamplingStage, DownsamplingState, NodeId, PredecessorFolder, RecoveryChange,
+    RetentionRules, SlotDigest, SlotSet,
 };
 use common_model::date::Date;
 use serde::{Deserialize, Serialize};
@@ -215,7 +215,7 @@ pub enum TieringChange {
     },
     /// Starts a rewrite job, even while another job is running: erasure has priority.
     BeginRewrite { generation: u64, token: u64 },
-    /// Replaces a partition that was rewritten. Earlier releases also use it to adopt partitions.
+    /// Replaces a partition that was rewritten. In stored logs, it also adopts partitions.
     Put {
         generation: u64,
         day: Date,
@@ -255,26 +255,6 @@ pub enum TieringChange {
     Inherit { days: Box<TieringState>, store: String },
     /// A recovery step after a restore, or after objects were lost.
     Recover(RecoveryChange),
-}
-
-impl TieringChange {
-    /// Returns the required feature level; see [`crate::ClusterCommand::level`].
-    pub fn level(&self) -> FeatureLevel {
-        match self {
-            Self::Recover(
-                RecoveryChange::NewFolder {
-                    awaits_takeover: true, ..
-                }
-                | RecoveryChange::TakeOver { .. }
-                | RecoveryChange::ForgetExpired { .. },
-            ) => FeatureLevel::SAFE_RESTORES,
-            Self::Inherit { days, .. } if days.awaits_takeover => FeatureLevel::SAFE_RESTORES,
-            Self::Recover(_) => FeatureLevel::RECOVERY,
-            Self::Inherit { days, .. } if days.reopened_before.is_some() => FeatureLevel::SAFE_RESTORES,
-            Self::Inherit { days, .. } if !days.predecessors.is_empty() => FeatureLevel::RECOVERY,
-            _ => FeatureLevel::TIERING,
-        }
-    }
 }
 
 /// A node's report on tiered storage. All fields except `last_error` and `warnings` are the same on all nodes.

@@ -114,7 +114,7 @@ impl ClusterState {
             Some(round) => round
                 .duplicates_from
                 .filter(|_| round.pass == VerificationRound::MERGE_PASS),
-            // Earlier releases have merged entries without a record.
+            // Below the level of verification, entries were merged without a record.
             None => verification.last.is_none().then_some(Epoch(0)),
         };
         let first = in_round.into_iter().chain(verification.merged_from).min();

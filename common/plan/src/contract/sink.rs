@@ -21,10 +21,4 @@ pub struct BatchWrite {
 pub trait SpanSink: Send + Sync + 'static {
     /// Writes a whole batch or nothing.
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError>;
-
-    /// Call this before writing [detached events](common_model::span::detached_events). Returns an error while they
-    /// would be mistaken for spans.
-    async fn ready_for_detached_events(&self) -> Result<(), WriteError> {
-        Ok(())
-    }
 }

@@ -23,7 +23,6 @@ pub fn request_to_proto(pull: &SpanPullRequest) -> PullRequest {
         ..PullRequest::default()
     };
     match pull.scope {
-        PullScope::All => {}
         PullScope::Day(day) => request.day = Some(day.0),
         PullScope::ReceivedWithin(time) => request.came_within_seconds = Some(time.as_secs()),
         PullScope::NextStep { from, max_bytes } => {
@@ -61,34 +60,33 @@ pub fn request_from_proto(request: &PullRequest) -> Result<SpanPullRequest, Writ
     Ok(SpanPullRequest {
         version: request.version,
         extent: extent.ok_or_else(|| invalid("no scope"))?,
-        scope: scope_from_proto(request),
+        scope: scope_from_proto(request).ok_or_else(|| invalid("no day, time or step"))?,
         accepts_partial: request.accepts_partial,
     })
 }
 
-fn scope_from_proto(request: &PullRequest) -> PullScope {
+fn scope_from_proto(request: &PullRequest) -> Option<PullScope> {
     if let Some(next) = &request.next_step {
-        return PullScope::NextStep {
+        return Some(PullScope::NextStep {
             from: UnixNanos(next.first_start),
             max_bytes: next.max_bytes,
-        };
+        });
     }
     if let Some(step) = &request.step {
         let starts = TimeRange::new(UnixNanos(step.first_start), UnixNanos(step.last_start));
         if request.digests.is_none() {
-            return PullScope::Step(starts);
+            return Some(PullScope::Step(starts));
         }
         let kind = match request.digests() {
             proto::DigestKind::Partition => DigestKind::Partition,
             proto::DigestKind::Step => DigestKind::Step,
             proto::DigestKind::Contents => DigestKind::Contents,
         };
-        return PullScope::Digests(kind, starts);
+        return Some(PullScope::Digests(kind, starts));
     }
     match (request.day, request.came_within_seconds) {
-        (Some(day), _) => PullScope::Day(Date(day)),
-        (None, Some(seconds)) => PullScope::ReceivedWithin(Duration::from_secs(seconds)),
-        (None, None) => PullScope::All,
+        (Some(day), _) => Some(PullScope::Day(Date(day))),
+        (None, seconds) => seconds.map(Duration::from_secs).map(PullScope::ReceivedWithin),
     }
 }
 
@@ -116,10 +114,8 @@ pub fn frames(pulled: PullItem) -> Result<Vec<PullFrame>, WriteError> {
             }),
             ..PullFrame::default()
         }]),
-        PullItem::End(digests) => Ok(vec![PullFrame {
-            end: Some(PullEnd {
-                digests: digests_to_proto(digests),
-            }),
+        PullItem::End => Ok(vec![PullFrame {
+            end: Some(PullEnd {}),
             ..PullFrame::default()
         }]),
     }
@@ -154,8 +150,8 @@ impl PullAssembler {
         if (self.write.is_some() && frame.write.is_none()) || (!self.block.is_empty() && frame.block.is_none()) {
             return Err(invalid("a write or a block is incomplete"));
         }
-        if let Some(end) = frame.end {
-            return Ok(Some(PullItem::End(digests_from_proto(&end.digests)?)));
+        if frame.end.is_some() {
+            return Ok(Some(PullItem::End));
         }
         if let Some(step) = frame.step {
             return Ok(Some(PullItem::Step(TransferStep {
@@ -250,7 +246,7 @@ mod tests {
             assert_eq!(received, [item]);
         }
         assert!(assembler.add(frames(block).unwrap().remove(0)).unwrap().is_none());
-        let early_end = frames(PullItem::End(BTreeMap::new())).unwrap().remove(0);
+        let early_end = frames(PullItem::End).unwrap().remove(0);
         assert!(assembler.add(early_end).is_err());
     }
 }

@@ -499,9 +499,6 @@ fn message_encoding_matches_earlier_releases() {
         accepts_partial: false,
     };
     check("pull", &pull_frames::request_to_proto(&pull));
-    let digest = SlotDigest { spans: 2, sum: 3 };
-    let end = pull_frames::frames(PullItem::End([(Slot(7), digest)].into())).unwrap();
-    check("end of a pull", &end[0]);
     let query = NodeQuery {
         plan: QueryPlan::traces_by_id(TenantId::new(1, 2), Vec::new()),
         version: 9,

@@ -3,7 +3,7 @@
 use super::memory::{CallFault, CallKind, MemoryCluster};
 use super::{batch, sink};
 use crate::cluster::ReplicatedSink;
-use common_cluster::{ClusterCommand, FeatureLevel, NodeId, NodeOperation, READ_LEASE_EXPIRY_WAIT, SlownessChange};
+use common_cluster::{ClusterCommand, NodeId, NodeOperation, READ_LEASE_EXPIRY_WAIT, SlownessChange};
 use common_plan::contract::{SpanSink as _, WriteError};
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,7 +15,6 @@ const DELAY: Duration = Duration::from_millis(500);
 
 fn cluster(nodes: u64) -> Arc<MemoryCluster> {
     let cluster = MemoryCluster::new(nodes, 2);
-    cluster.update_state(|state| state.level = FeatureLevel::SCALE_OUT);
     cluster.mock_node(SLOW.0).set_fault(CallFault::Delay(DELAY));
     cluster
 }

@@ -1,6 +1,7 @@
 //! Shared helpers for the store's tests: opening a store, writing to it, and assertions about the stored data.
 
 mod commands;
+mod discard;
 pub mod faults;
 mod records;
 

@@ -212,7 +212,7 @@ fn disk_capacity_to_proto(capacity: DiskCapacity) -> proto::Room {
         data,
         limit,
         foreign,
-        // Zero would mean that this release does not send it.
+        // Release 0.7.0 takes zero for a missing value.
         ceiling: ceiling.max(1),
         day,
         reclaimable,
@@ -224,11 +224,7 @@ fn disk_capacity_from_proto(message: &proto::Room) -> DiskCapacity {
         disk_bytes: message.disk,
         data_bytes: message.data,
         limit_bytes: message.limit,
-        ceiling_bytes: if message.ceiling == 0 {
-            message.limit
-        } else {
-            message.ceiling
-        },
+        ceiling_bytes: message.ceiling,
         day_bytes: message.day,
         reclaimable_bytes: message.reclaimable,
         unrelated_bytes: message.foreign,
@@ -241,7 +237,7 @@ pub(super) fn lease_request_from_proto(message: &proto::LeaseRequest) -> Result<
         incarnation: Incarnation(decode_id(&message.incarnation)?),
         version: message.version,
         healthy: message.healthy,
-        level: FeatureLevel(message.level).max(FeatureLevel::FIRST),
+        level: FeatureLevel(message.level),
         weight: NodeWeight::from_thousandths(message.weight).unwrap_or_default(),
         prepared_readers: message.prepared_readers,
         dates: NodeDates {

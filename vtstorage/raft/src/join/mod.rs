@@ -186,6 +186,9 @@ pub(super) async fn finish_bootstrap(core: &ClusterCore) -> Result<(), PeerError
             tracing::info!(%error, "the cluster is not bootstrapped yet");
             let view = core.consensus.view();
             view.ended.map_or(Ok(()), |reason| Err(rejected(&reason)))?;
+        } else {
+            // Raises the feature level without delay. If this fails, the next command does.
+            let _ = core.proposer.propose(ClusterCommand::Barrier).await;
         }
     }
     Ok(())

@@ -127,8 +127,8 @@ async fn connect_to_restore(
 }
 
 /// True if a freshly restored `node` can join the cluster of `formed` only before Raft starts, by taking over its Raft
-/// state: another process has already voted as that node, or an earlier release has formed the cluster, so that its log
-/// assigns no id.
+/// state: another process has already voted as that node, or the cluster was formed without a provisional id, so that
+/// its stored log assigns none.
 pub(crate) fn needs_raft_state(formed: &NodeIntroduction, node: NodeId) -> bool {
     let addr = formed.member_addrs.get(&node);
     formed.provisional_cluster.is_none() || addr.is_some_and(|addr| pre_restore_addr(addr).is_none())

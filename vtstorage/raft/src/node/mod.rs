@@ -22,7 +22,7 @@ use super::rejoin;
 use super::rollback_detection::{check_for_rollback, retry_rollback_check};
 use crate::planned_stop::{self, StopRefusal};
 use common_cluster::{
-    ClusterCommand, ClusterId, ClusterState, HeartbeatReports, NodeId, NodeWeight, RemoteWriteLease, ReplicationStatus,
+    ClusterCommand, ClusterId, ClusterState, HeartbeatReports, NodeId, RemoteWriteLease, ReplicationStatus,
     replication_status,
 };
 use common_model::date::Date;
@@ -154,11 +154,6 @@ impl ClusterNode {
         self.core.id()
     }
 
-    /// Returns the weight that this node was started with.
-    pub fn weight(&self) -> NodeWeight {
-        self.core.info.weight
-    }
-
     /// Returns the cluster id, or `None` until the node has joined a cluster. After a restore, the id is provisional
     /// until [`Self::wait_for_final_cluster`] returns.
     pub fn cluster(&self) -> Option<ClusterId> {
@@ -196,7 +191,8 @@ impl ClusterNode {
         &self.core
     }
 
-    /// Returns the locally applied cluster state. A restored node has none until its cluster has its final id.
+    /// Returns the locally applied cluster state. There is none until it has reached the baseline feature level
+    /// and, after a restore, its final id.
     pub fn state(&self) -> Option<Arc<ClusterState>> {
         self.core.final_state()
     }

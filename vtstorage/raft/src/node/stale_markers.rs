@@ -157,7 +157,7 @@ impl ClusterNode {
         }
         let is_needed = |state: Arc<ClusterState>| {
             let mut members = state.members.values();
-            state.tracks_hint_holders() && members.any(|m| !m.in_sync() && m.may_have_hints_on(holder))
+            members.any(|m| !m.in_sync() && m.may_have_hints_on(holder))
         };
         let is_available = live.contains(&holder) && !is_leaving;
         if is_available || !self.state().is_some_and(is_needed) {

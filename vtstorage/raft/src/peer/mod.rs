@@ -26,21 +26,22 @@ pub struct NodeIntroduction {
     pub discovered: Vec<NodeId>,
     /// True if the node holds spans from earlier standalone use.
     pub standalone: bool,
-    /// Version of the newest cluster state that the node knows. 0 if it has none, or runs an earlier release.
+    /// Version of the newest cluster state that the node knows. 0 if it has none.
     pub version: u64,
     /// The log positions that the node has recorded for the members, possibly including itself.
     pub log_positions: Vec<LogPositionReport>,
-    /// The group id that Raft messages must carry. `None` if the node has no cluster yet, or runs an earlier release.
+    /// The group id that Raft messages must carry. `None` if the node has no cluster yet.
     pub raft_group: Option<ClusterId>,
     /// True if a quorum follows the node's leader, and has done so for a while.
     pub has_stable_quorum: bool,
-    /// `None` if the node was not restored from a backup, or runs an earlier release.
+    /// `None` if the node was not restored from a backup.
     pub restored_from: Option<BackupIdentity>,
-    /// The cluster id with which the node's restore began. `None` if it was not restored, or by an earlier release.
+    /// The cluster id with which the node's restore began. `None` if it was not restored, or its stored
+    /// identity has no such id.
     pub provisional_cluster: Option<ClusterId>,
-    /// Random for each start of the node. 0 if it runs an earlier release.
+    /// Random for each start of the node.
     pub process: u64,
-    /// The members' addresses in the node's cluster state. Empty if it runs an earlier release.
+    /// The members' addresses in the node's cluster state.
     pub member_addrs: BTreeMap<NodeId, String>,
     /// True while the node asks for, or has, the permission to stop.
     pub plans_to_stop: bool,

@@ -160,7 +160,7 @@ impl RaftConsensus {
         self.states.clone()
     }
 
-    /// Like [`Self::states`], but the state is also `None` while a restored cluster has its provisional id.
+    /// Like [`Self::states`], but only the states that other components may use.
     pub(crate) fn final_states(&self) -> watch::Receiver<Option<Arc<ClusterState>>> {
         self.machine.final_states()
     }
@@ -196,15 +196,30 @@ impl RaftConsensus {
         if !command.is_safe_to_commit_late() {
             self.confirm_leadership().await?;
         }
-        if command.level() > FeatureLevel::FIRST {
-            // Followers may be behind. Only a node that has applied everything knows the feature level.
-            let view = self.view();
-            if !view.is_leader {
-                return Err(ConsensusError::NotLeader(view.leader));
-            }
-            return Ok(self.check_feature_level(command));
+        // Followers may be behind. Only a node that has applied everything knows the feature level.
+        let view = self.view();
+        if !view.is_leader {
+            return Err(ConsensusError::NotLeader(view.leader));
         }
-        Ok(self.check_feasible(command))
+        self.raise_to_baseline().await?;
+        let state = self.states.borrow().clone();
+        Ok(state.and_then(|state| check_command(&state, command)))
+    }
+
+    /// Raises a new, upgraded or restored cluster to [`FeatureLevel::BASELINE`]. This does not wait for members that are
+    /// down: one that returns with a release below that level is not sent the log.
+    async fn raise_to_baseline(&self) -> Result<(), ConsensusError> {
+        let level = FeatureLevel::BASELINE;
+        // The command is rejected if an entry that was not applied yet has changed the members.
+        loop {
+            let Some(state) = self.states.borrow().clone().filter(|state| state.level < level) else {
+                return Ok(());
+            };
+            // Without a quorum, each attempt would add an entry.
+            self.confirm_leadership().await?;
+            let members = state.members.keys().copied().collect();
+            self.write(ClusterCommand::RaiseLevel { level, members }).await?;
+        }
     }
 
     /// Appends a command to the log if this node is the leader, and returns once it is applied locally. Call it right
@@ -216,30 +231,6 @@ impl RaftConsensus {
     pub(crate) async fn write(&self, command: ClusterCommand) -> Result<CommandReply, ConsensusError> {
         let written = self.raft.client_write(command).await;
         written.map(|written| written.data).map_err(map_write_error)
-    }
-
-    /// Rejects a command above the cluster's feature level. A member that cannot decode a log entry would stop.
-    fn check_feature_level(&self, command: &ClusterCommand) -> Option<CommandRejection> {
-        let cluster_level = self
-            .states
-            .borrow()
-            .as_ref()
-            .map_or(FeatureLevel::FIRST, |state| state.level);
-        // A backup may have a lower level, but all nodes that have a provisional id can replace it.
-        let is_exempt = matches!(
-            command,
-            ClusterCommand::RaiseLevel { .. } | ClusterCommand::AssignClusterId { .. }
-        );
-        (!is_exempt && command.level() > cluster_level).then_some(CommandRejection::UnsupportedLevel(command.level()))
-    }
-
-    /// Rejects a command that the state would accept but that could never complete. Two concurrent commands may both
-    /// pass this check.
-    fn check_feasible(&self, command: &ClusterCommand) -> Option<CommandRejection> {
-        match (command, self.states.borrow().as_ref()) {
-            (ClusterCommand::Drain { node }, Some(state)) => check_drain(state, *node).err(),
-            _ => None,
-        }
     }
 
     /// Confirms that this node is the leader and has applied everything that was committed before the call. Also serves
@@ -409,6 +400,16 @@ impl RaftConsensus {
         if let Err(error) = self.raft.shutdown().await {
             tracing::error!(%error, "Raft did not shut down cleanly");
         }
+    }
+}
+
+/// Rejects a command that the state machine would accept, but that must not enter the log.
+fn check_command(state: &ClusterState, command: &ClusterCommand) -> Option<CommandRejection> {
+    match command {
+        // The drain could never complete. Two concurrent commands may both pass this check.
+        ClusterCommand::Drain { node } => check_drain(state, *node).err(),
+        // A member that cannot decode a log entry would stop.
+        _ => (command.level() > state.level).then_some(CommandRejection::UnsupportedLevel(command.level())),
     }
 }
 

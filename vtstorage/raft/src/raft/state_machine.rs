@@ -9,7 +9,7 @@ use super::types::{
 };
 use crate::disk::{MetaBatch, MetaDisk, MetaFamily};
 use crate::identity::IdentityStore;
-use common_cluster::ClusterState;
+use common_cluster::{ClusterState, FeatureLevel};
 use openraft::storage::RaftStateMachine;
 use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
@@ -39,7 +39,7 @@ pub(crate) struct ClusterStateMachine {
     disk: Arc<dyn MetaDisk>,
     inner: Arc<Mutex<StateMachineInner>>,
     states: watch::Sender<Option<Arc<ClusterState>>>,
-    /// The same states, except for those that have the provisional id of a restored cluster.
+    /// The same states, except for those below the baseline level or with the provisional id of a restored cluster.
     final_states: watch::Sender<Option<Arc<ClusterState>>>,
     identity: Option<Arc<IdentityStore>>,
     /// When the write in progress started.
@@ -101,9 +101,9 @@ impl ClusterStateMachine {
 
     fn publish(&self, state: Option<Arc<ClusterState>>) {
         let final_state = state.clone().filter(|state| {
-            self.identity
-                .as_ref()
-                .is_some_and(|identity| identity.is_final_cluster(state.cluster))
+            let identity = self.identity.as_ref();
+            state.level >= FeatureLevel::BASELINE
+                && identity.is_some_and(|identity| identity.is_final_cluster(state.cluster))
         });
         // Both change under the lock of `states`, so a task that one of them wakes never finds the other one behind.
         self.states.send_modify(|current| {
@@ -117,7 +117,8 @@ impl ClusterStateMachine {
         self.states.subscribe()
     }
 
-    /// Like [`Self::states`], but the state is also `None` while a restored cluster has its provisional id.
+    /// Like [`Self::states`], but the state is also `None` until the leader has raised it to
+    /// [`FeatureLevel::BASELINE`], and while a restored cluster has its provisional id.
     pub(super) fn final_states(&self) -> watch::Receiver<Option<Arc<ClusterState>>> {
         self.final_states.subscribe()
     }

@@ -4,7 +4,7 @@
 
 use crate::core::ClusterCore;
 use crate::member_probe::probe_members;
-use common_cluster::{ClusterCommand, ClusterState, FeatureLevel};
+use common_cluster::{ClusterCommand, ClusterState};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -25,7 +25,7 @@ impl ClusterRollbackReconciler {
     /// state.
     pub(super) async fn step(&mut self, core: &ClusterCore, state: &ClusterState) {
         let client_version = core.max_client_version.load(Ordering::Relaxed);
-        if client_version <= state.version || state.level < FeatureLevel::CONFIRMATIONS {
+        if client_version <= state.version {
             self.behind_since = None;
             return;
         }

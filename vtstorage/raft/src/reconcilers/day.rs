@@ -3,7 +3,7 @@
 
 use crate::core::ClusterCore;
 use crate::peer::NodeDates;
-use common_cluster::{ClusterCommand, ClusterState, FeatureLevel, MemberState};
+use common_cluster::{ClusterCommand, ClusterState, MemberState};
 use common_model::date::Date;
 use common_model::today::{ClockEvidence, DayTracker};
 use std::time::Duration;
@@ -47,13 +47,9 @@ impl DayReconciler {
             let is_jump = day != today.saturating_add(1);
             return Some(ClusterCommand::SetToday { day, is_jump });
         }
-        // Clusters of the first release do not store the current day, but it can be derived from the oldest day.
+        // A stored state of level 1 lacks the current day, but it can be derived from the oldest day.
         let today = Some(state.oldest_day).filter(|oldest| *oldest > Date::MIN);
         let today = today.map(|oldest| state.settings.today(oldest));
-        if state.level < FeatureLevel(2) {
-            let is_next = today?.saturating_add(1) == clock.day;
-            return is_next.then(|| ClusterCommand::SetOldestDay(state.settings.oldest_day(clock.day)));
-        }
         let newest = node_dates.iter().map(|dates| dates.newest_day).max();
         let newest = newest.filter(|newest| *newest > Date::MIN);
         Some(ClusterCommand::SetToday {
@@ -85,7 +81,7 @@ fn median_clock(state: &ClusterState, node_dates: &[NodeDates]) -> Option<ClockE
 mod tests {
     use super::*;
     use crate::testing::state_with_members;
-    use common_cluster::apply;
+    use common_cluster::{FeatureLevel, apply};
     use common_model::today::FORWARD_JUMP_DELAY;
 
     const TODAY: Date = Date(20_000);
@@ -98,9 +94,9 @@ mod tests {
     }
 
     impl DayTestCluster {
-        fn new(level: FeatureLevel, oldest_day: Date) -> Self {
+        fn new(oldest_day: Date) -> Self {
             let state = ClusterState {
-                level,
+                level: FeatureLevel::NEWEST,
                 oldest_day,
                 ..state_with_members(1..=3)
             };
@@ -132,7 +128,7 @@ mod tests {
 
     #[test]
     fn one_wrong_clock_deletes_nothing() {
-        let mut cluster = DayTestCluster::new(FeatureLevel::NEWEST, Date::MIN);
+        let mut cluster = DayTestCluster::new(Date::MIN);
         assert_eq!(cluster.reconcile([TODAY; 3], TODAY), TODAY - 2);
         for wrong in [TODAY + 30, Date(1), Date::MAX] {
             assert_eq!(cluster.reconcile([wrong, TODAY, TODAY], TODAY), TODAY - 2);
@@ -151,7 +147,7 @@ mod tests {
 
     #[test]
     fn day_advances_after_downtime_once_spans_arrive() {
-        let mut cluster = DayTestCluster::new(FeatureLevel::NEWEST, Date::MIN);
+        let mut cluster = DayTestCluster::new(Date::MIN);
         cluster.reconcile([TODAY; 3], TODAY);
         assert_eq!(
             cluster.reconcile([TODAY + 14; 3], TODAY),
@@ -175,14 +171,12 @@ mod tests {
 
     #[test]
     fn upgrade_continues_from_the_day_of_the_first_release() {
-        for level in [FeatureLevel::FIRST, FeatureLevel::NEWEST] {
-            let mut cluster = DayTestCluster::new(level, TODAY - 2);
-            assert_eq!(cluster.reconcile([TODAY; 3], Date::MIN), TODAY - 2);
-            assert_eq!(cluster.reconcile([TODAY + 1; 3], Date::MIN), TODAY - 1);
-            assert_eq!(cluster.reconcile([TODAY + 30; 3], TODAY), TODAY - 1);
-        }
+        let mut cluster = DayTestCluster::new(TODAY - 2);
+        assert_eq!(cluster.reconcile([TODAY; 3], Date::MIN), TODAY - 2);
+        assert_eq!(cluster.reconcile([TODAY + 1; 3], Date::MIN), TODAY - 1);
+        assert_eq!(cluster.reconcile([TODAY + 30; 3], TODAY), TODAY - 1);
         // A clock was wrong in the past, so all writes are rejected as too old.
-        let mut cluster = DayTestCluster::new(FeatureLevel::NEWEST, TODAY + 400);
+        let mut cluster = DayTestCluster::new(TODAY + 400);
         assert_eq!(cluster.reconcile([TODAY; 3], Date::MIN), TODAY - 2);
     }
 }

@@ -2,7 +2,7 @@
 //! [`common_cluster::due_disk_pressure_changes`] selects the nodes, and this task decides when to act.
 
 use crate::core::ClusterCore;
-use common_cluster::{ClusterCommand, ClusterState, FeatureLevel, HeartbeatReports, NodeId, due_disk_pressure_changes};
+use common_cluster::{ClusterCommand, ClusterState, HeartbeatReports, NodeId, due_disk_pressure_changes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -30,9 +30,6 @@ pub(super) struct DiskPressureReconciler {
 
 impl DiskPressureReconciler {
     pub(super) fn step(&mut self, core: &ClusterCore, state: &ClusterState) -> Option<ClusterCommand> {
-        if state.level < FeatureLevel::CONFIRMATIONS {
-            return None;
-        }
         let (node, under_pressure) = self.next_change(state, &core.grantor.live_reports())?;
         let addr = state.member(node).map_or("", |member| member.addr.as_str());
         if under_pressure {

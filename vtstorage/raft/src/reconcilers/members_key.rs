@@ -2,13 +2,10 @@
 
 use crate::core::ClusterCore;
 use crate::identity::random_u128;
-use common_cluster::{ClusterCommand, ClusterState, FeatureLevel, MembersKey, MembersKeyState};
+use common_cluster::{ClusterCommand, ClusterState, MembersKey, MembersKeyState};
 
 /// Returns the next command for the members' key, if one is due.
 pub(super) fn next_command(core: &ClusterCore, state: &ClusterState) -> Option<ClusterCommand> {
-    if state.level < FeatureLevel::CONFIRMATIONS {
-        return None;
-    }
     let Some(MembersKeyState {
         key,
         since,

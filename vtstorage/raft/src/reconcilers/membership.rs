@@ -142,8 +142,7 @@ impl MemberReconciler {
         let holders: BTreeSet<NodeId> = owners.iter().flatten().copied().collect();
         // A new node waits until its weight is recorded, so that it gets its share in one placement change.
         let ready = |member: &&ClusterMember| {
-            holders.contains(&member.id)
-                || (is_healthy(core, member.id) && changed_weight(core, state, member).is_none())
+            holders.contains(&member.id) || (is_healthy(core, member.id) && changed_weight(core, member).is_none())
         };
         let members: Vec<&ClusterMember> = state.members.values().filter(ready).collect();
         let inputs = PlacementInputs {
@@ -163,15 +162,15 @@ impl MemberReconciler {
     }
 }
 
-/// Returns the weight in the member's heartbeat, if it differs from the recorded one and all members support weights.
-fn changed_weight(core: &ClusterCore, state: &ClusterState, member: &ClusterMember) -> Option<NodeWeight> {
+/// Returns the weight in the member's heartbeat, if it differs from the recorded one.
+fn changed_weight(core: &ClusterCore, member: &ClusterMember) -> Option<NodeWeight> {
     let weight = core.grantor.recent_heartbeat(member.id)?.weight;
-    (state.level >= FeatureLevel::SCALE_OUT && weight != member.weight).then_some(weight)
+    (weight != member.weight).then_some(weight)
 }
 
 /// Records all changed weights in one command, so that no placement is computed from only some of them.
 fn update_weights(core: &ClusterCore, state: &ClusterState) -> Option<ClusterCommand> {
-    let change = |member: &ClusterMember| Some((member.id, changed_weight(core, state, member)?));
+    let change = |member: &ClusterMember| Some((member.id, changed_weight(core, member)?));
     let weights: BTreeMap<NodeId, NodeWeight> = state.members.values().filter_map(change).collect();
     (!weights.is_empty()).then_some(ClusterCommand::SetWeights(weights))
 }
@@ -185,7 +184,7 @@ async fn record_data_loss(core: &ClusterCore, node: NodeId) -> bool {
         .await
     {
         Ok(_) => true,
-        // The node is no longer a member, or another one runs an earlier release. This must not block the other nodes.
+        // The node is no longer a member. This must not block the other nodes.
         Err(ProposeError::Rejected(reason)) => {
             tracing::warn!(why = %reason, %node, "the cluster refused to mark the node as stale");
             true

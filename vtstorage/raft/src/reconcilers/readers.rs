@@ -3,7 +3,7 @@
 
 use crate::core::ClusterCore;
 use common_cluster::{
-    ClusterCommand, ClusterState, FeatureLevel, NodeId, ReaderAssignment, ReaderPlan, are_next_readers_outdated,
+    ClusterCommand, ClusterState, NodeId, ReaderAssignment, ReaderPlan, are_next_readers_outdated,
     are_next_readers_repairing, assign_stand_ins, initial_readers, is_short_of_space, plan_readers,
 };
 use std::time::Duration;
@@ -76,9 +76,6 @@ impl ReaderReconciler {
         prepared: impl Fn(NodeId) -> Option<u64>,
     ) -> Option<ReaderAssignment> {
         let readers = &state.readers;
-        if state.level < FeatureLevel::SCALE_OUT {
-            return None;
-        }
         if readers.is_unassigned() {
             return Some(readers.switched_to(initial_readers(state)?));
         }
@@ -179,7 +176,7 @@ mod tests {
     /// Returns a cluster whose 16 slots move from `OLD` to `NEW`, and of which `copied` have arrived.
     fn moving(copied: usize) -> ClusterState {
         let mut state = state_with_members(1..=2);
-        state.level = FeatureLevel::NEWEST;
+        state.level = common_cluster::FeatureLevel::NEWEST;
         state.settings.slots = 16;
         state.epoch = Epoch(2);
         state.sealed = Epoch(1);

@@ -24,7 +24,7 @@ const LEADER_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Waits until this node has applied everything that was committed when it started, including any stale marker of its
-/// own. Then enables read leases.
+/// own. Then enables read leases. The barrier also makes the leader raise the cluster to the baseline feature level.
 pub(crate) async fn catch_up(core: Arc<ClusterCore>) {
     loop {
         if let Ok(result) = core.proposer.propose(ClusterCommand::Barrier).await
@@ -32,7 +32,13 @@ pub(crate) async fn catch_up(core: Arc<ClusterCore>) {
                 .wait_for_version(result.applied.version, LEADER_RESPONSE_TIMEOUT)
                 .await
         {
-            return core.lease.enable();
+            if core.final_state().is_some() {
+                return core.lease.enable();
+            }
+            tracing::warn!(
+                "the leader has not enabled the features of release 0.7.0 yet. If this persists, a member has been down \
+                 since a previous upgrade: stop all nodes, upgrade them, and start them"
+            );
         }
         sleep(LEASE_RENEW_INTERVAL).await;
     }
@@ -229,7 +235,7 @@ fn next_update(core: &ClusterCore, state: &ClusterState) -> Option<ClusterComman
         let last_day = core.last_day();
         return Some(ClusterCommand::UpdateMember { member, last_day });
     }
-    if core.has_unreported_rollback() && state.level >= FeatureLevel::CONFIRMATIONS {
+    if core.has_unreported_rollback() {
         return Some(ClusterCommand::ReportRollback {
             node: core.id(),
             rollback_count: core.identity.rollback_count(),
@@ -256,16 +262,14 @@ fn next_update(core: &ClusterCore, state: &ClusterState) -> Option<ClusterComman
         trash_period: core.store.trash_period(),
         tiering: core.store.tiering_schedule(),
     };
-    if state.level >= FeatureLevel::RECOVERY && known.lifecycle != Some(lifecycle) {
+    if known.lifecycle != Some(lifecycle) {
         return Some(ClusterCommand::ReportLifecycle {
             node: core.id(),
             flags: lifecycle,
         });
     }
-    // Until the state has a current day, the first release's retention is derived from what it has deleted. And while a
-    // member runs an earlier release, a flag would shorten the retention immediately.
+    // The day of a stored state without one is derived from its retention, so that must not change before.
     if state.today.is_some()
-        && state.level >= FeatureLevel::CONFIRMATIONS
         && let Some(command) = flags_update(core, known).or_else(|| pending_limit_update(core, known))
     {
         return Some(command);
@@ -296,9 +300,8 @@ fn drop_partitions_for_space(core: &ClusterCore, state: &ClusterState) -> Option
         core.store.set_foreign_usage_limit(foreign);
     }
     let day = core.store.first_day_that_fits();
-    // Until all nodes support taking over slots under disk pressure, partitions are dropped as in earlier releases.
-    let must_drop = || state.level < FeatureLevel::CONFIRMATIONS || must_drop_days(state, &reports, core.id());
-    (day > state.first_day_visible_to_any() && must_drop()).then_some(ClusterCommand::SetOldestDay(day))
+    let must_drop = day > state.first_day_visible_to_any() && must_drop_days(state, &reports, core.id());
+    must_drop.then_some(ClusterCommand::SetOldestDay(day))
 }
 
 /// Returns a command if this node was started with different flags than the cluster has recorded.

@@ -36,7 +36,7 @@ fn replace_disk(cluster: &mut RaftTestCluster, index: usize) {
 
 async fn wait_for_same_version(cluster: &RaftTestCluster) {
     // This is one of the last changes that a new cluster commits.
-    wait_for_state(cluster.node(0), ClusterState::tracks_hint_holders).await;
+    wait_for_state(cluster.node(0), |_| true).await;
     let version = |node: &ClusterNode| node.state().map(|state| state.version);
     let first = || version(cluster.node(0));
     wait_until("all nodes have the same state", async || {

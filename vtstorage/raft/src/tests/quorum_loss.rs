@@ -4,13 +4,13 @@ use super::harness::{RaftTestCluster, TestBackend, wait_for_state, wait_until};
 use super::set_replication_factor;
 use super::stale_markers::mark_stale_with_hint;
 use crate::ProposeError;
-use common_cluster::{ClusterCommand, ClusterState, MemberState};
+use common_cluster::{ClusterCommand, MemberState};
 
 /// Kills all nodes except the leader, which loses its quorum. Returns the leader's index and those of the killed nodes.
 async fn kill_all_followers(cluster: &mut RaftTestCluster) -> (usize, [usize; 2]) {
     cluster.wait_for_voters(3).await;
     cluster.wait_until_in_sync().await;
-    wait_for_state(cluster.node(0), ClusterState::tracks_hint_holders).await;
+    wait_for_state(cluster.node(0), |_| true).await;
     let leader = cluster.leader().await;
     let others = [(leader + 1) % 3, (leader + 2) % 3];
     for index in others {
@@ -87,7 +87,7 @@ async fn stale_marker_stays_while_the_hint_holder_is_down() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
     cluster.wait_until_in_sync().await;
-    wait_for_state(cluster.node(0), ClusterState::tracks_hint_holders).await;
+    wait_for_state(cluster.node(0), |_| true).await;
     let leader = cluster.leader().await;
     let target = (leader + 1) % 3;
     let holder = (leader + 2) % 3;

@@ -23,8 +23,7 @@ pub(super) enum ErasureObjectKind {
 
 /// The name of an object: `erasures/<time>-<id>-<deployment>`, with a suffix for a marker.
 ///
-/// The names in a snapshot have no deployment, nor have those of release 0.4.0. That ignores the longer ones, so it
-/// cannot delete them.
+/// The names in a snapshot have no deployment, nor have those that release 0.4.0 wrote.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct ErasureObject {
     pub(super) requested_at: u64,

@@ -3,7 +3,7 @@
 use super::{BackupFixture, file_url};
 use crate::backups::BackupConfig;
 use crate::backups::error::BackupError;
-use crate::backups::format::{BackupRecord, check_backup_name, strip_header};
+use crate::backups::format::{BackupRecord, add_header};
 use common_server::api::backups::{BackupDeleteRequest, BackupDeleteResult, BackupState};
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,18 +17,6 @@ pub(super) async fn keep_last(fixture: &BackupFixture) -> BackupDeleteResult {
         ..BackupDeleteRequest::default()
     };
     fixture.service.delete(&request).await.unwrap()
-}
-
-/// Returns the states of the backups that release 0.4.0 finds: one per object with a valid backup name.
-fn states_in_first_release(fixture: &BackupFixture) -> Vec<BackupState> {
-    let mut states = Vec::new();
-    for entry in fs::read_dir(fixture.location.path().join("backups")).unwrap().flatten() {
-        if check_backup_name(&entry.file_name().to_string_lossy()).is_ok() {
-            let content = strip_header("x", &fs::read(entry.path()).unwrap().into()).unwrap();
-            states.push(serde_json::from_slice::<BackupRecord>(&content).unwrap().state());
-        }
-    }
-    states
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -95,10 +83,10 @@ async fn no_object_is_ever_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_first_release_sees_a_running_backup_as_incomplete_and_a_committed_one_as_complete() {
+async fn an_attempt_that_outlasts_the_commit_is_ignored_and_deleted_with_the_backup() {
     let fixture = BackupFixture::new();
     let manifest = fixture.upload("monday").await;
-    assert_eq!(states_in_first_release(&fixture), [BackupState::Incomplete]);
+    assert_eq!(fixture.states().await, [BackupState::Incomplete]);
     let attempt = fixture
         .service
         .location()
@@ -110,7 +98,7 @@ async fn the_first_release_sees_a_running_backup_as_incomplete_and_a_committed_o
     let path = fixture.location.path().join("backups").join(attempt.object);
     let content = fs::read(&path).unwrap();
     fixture.service.commit("monday", vec![manifest], false).await.unwrap();
-    assert_eq!(states_in_first_release(&fixture), [BackupState::Complete]);
+    assert_eq!(fixture.states().await, [BackupState::Complete]);
 
     // A write-once bucket keeps the attempt.
     fs::write(&path, content).unwrap();
@@ -120,7 +108,7 @@ async fn the_first_release_sees_a_running_backup_as_incomplete_and_a_committed_o
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_in_the_first_format_is_committed_verified_restored_and_expired() {
+async fn a_backup_that_failed_in_the_first_format_is_repeated_verified_restored_and_expired() {
     let fixture = BackupFixture::new();
     fixture.write(0, 100).await;
     let record = BackupRecord {
@@ -129,8 +117,11 @@ async fn a_backup_in_the_first_format_is_committed_verified_restored_and_expired
         created_unix_ms: 1_000,
         ..BackupRecord::default()
     };
-    let location = fixture.service.location().unwrap();
-    location.replace_record("old", &record, None).await.unwrap();
+    let records = fixture.location.path().join("backups");
+    fs::create_dir_all(&records).unwrap();
+    fs::write(records.join("old"), add_header(&serde_json::to_vec(&record).unwrap())).unwrap();
+    assert_eq!(fixture.states().await, [BackupState::Incomplete]);
+    fixture.service.begin("old").await.unwrap();
     let (snapshot, _) = fixture.snapshot("old").await;
     drop(fixture.service.snapshots.take_view(&snapshot.parse().unwrap()));
     let manifest = fixture.upload_snapshot("old", &snapshot).await.unwrap();

@@ -3,18 +3,11 @@
 use super::{MetadataError, MetadataStore, ReplicaHealth};
 use crate::lifecycle::epochs::EpochTracker;
 use crate::transfer::{AntiEntropySync, PeerLookup};
-use common_cluster::{
-    ClusterCommand, ClusterState, ErasureAdmin, Extent, NodeId, NodeQuery, NodeResponsePart, NodeTenantUsage, PeerNode,
-    SlotSet,
-};
+use common_cluster::{ClusterCommand, ClusterState, ErasureAdmin, NodeId, NodeTenantUsage, SlotSet};
 use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::TenantId;
-use common_model::time::TimeRange;
-use common_plan::contract::{QueryContext, WriteError};
-use common_plan::query::usage::{DiskUsageKey, UsageQuery};
-use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
-use futures::StreamExt as _;
+use common_plan::contract::WriteError;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -104,14 +97,7 @@ impl MetadataStore for RaftMetadataStore {
 
     async fn stored_tenants(&self, node: NodeId) -> Option<Vec<TenantId>> {
         let report = self.tenant_usage(node, Vec::new()).await.ok()??;
-        if !report.tenants.is_empty() {
-            return Some(report.tenants.into_keys().collect());
-        }
-        // Nodes up to release 0.6.0 report only the tenants that the request names.
-        let peer = (self.route)(node)?;
-        let state = self.cluster.state()?;
-        let tenants = timeout(USAGE_REPORT_TIMEOUT, query_visible_tenants(&*peer, &state)).await;
-        tenants.ok()?
+        Some(report.tenants.into_keys().collect())
     }
 
     fn future_days(&self) -> u32 {
@@ -150,36 +136,5 @@ impl MetadataStore for RaftMetadataStore {
             );
         }
         Ok(())
-    }
-}
-
-/// Lists the tenants in a node's disk usage, which omits those whose spans are all in the trash. May repeat a tenant.
-async fn query_visible_tenants(node: &dyn PeerNode, state: &ClusterState) -> Option<Vec<TenantId>> {
-    let query = NodeQuery {
-        plan: QueryPlan {
-            tenant: TenantId::default(),
-            range: TimeRange::ALL,
-            filter: SpanFilter::All,
-            shape: QueryShape::Usage(UsageQuery::Disk),
-        },
-        version: state.version,
-        extent: Extent {
-            slots: state.settings.slots,
-            ranges: Vec::new(),
-        },
-        last_resort: true,
-    };
-    let context = QueryContext::new(USAGE_REPORT_TIMEOUT, usize::MAX);
-    let mut parts = node.query(query, context).await.ok()?;
-    let mut tenants = Vec::new();
-    loop {
-        match parts.next().await?.ok()? {
-            NodeResponsePart::Part(QueryResult::Groups { groups, .. }) => {
-                let owners = (0..groups.len()).filter_map(|group| DiskUsageKey::from_group(&groups, group).owner);
-                tenants.extend(owners.map(|(tenant, _)| tenant));
-            }
-            NodeResponsePart::Part(_) | NodeResponsePart::Encoded(_) => return None,
-            NodeResponsePart::End { .. } => return Some(tenants),
-        }
     }
 }

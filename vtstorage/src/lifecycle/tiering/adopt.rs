@@ -6,8 +6,8 @@ use super::metadata::TieringSnapshot;
 use super::read_only::check_objects_exist;
 use super::{TieringError, TieringService, to_stored_run};
 use common_cluster::{
-    DownsamplingChange, DownsamplingRequest, DownsamplingStage, FeatureLevel, FolderOwnership, PartitionVersion,
-    RecoveryChange, TieringChange,
+    DownsamplingChange, DownsamplingRequest, DownsamplingStage, FolderOwnership, PartitionVersion, RecoveryChange,
+    TieringChange,
 };
 use common_model::date::Date;
 use futures::stream::{self, StreamExt as _};
@@ -114,7 +114,7 @@ impl TieringService {
     }
 
     /// Returns the folders that are not yet registered as predecessors: the one named by `--bucket.adopt`, and those
-    /// from which an earlier release adopted partitions.
+    /// that a stored state names only as the origin of a partition.
     pub(super) fn unknown_predecessors<'a>(&'a self, snapshot: &'a TieringSnapshot) -> BTreeSet<&'a str> {
         let origins = snapshot
             .tiering
@@ -280,9 +280,6 @@ impl TieringService {
         listings: &PredecessorListings,
     ) -> Result<(), TieringError> {
         let snapshot = self.metadata.snapshot()?;
-        if snapshot.state.level < FeatureLevel::SAFE_RESTORES {
-            return Ok(());
-        }
         let tiering = &snapshot.tiering;
         let before = listings
             .expired_before

@@ -10,7 +10,7 @@ use super::metadata::TieringSnapshot;
 use super::read_only::check_objects_exist;
 use super::{TieringError, TieringLoopState, TieringService};
 use common_base::backoff::Backoff;
-use common_cluster::{ErasureRegistry, FeatureLevel, TieringChange, TieringFolder, TieringState};
+use common_cluster::{ErasureRegistry, TieringChange, TieringFolder, TieringState};
 use common_model::date::Date;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,12 +51,7 @@ impl TieringService {
             .metadata
             .try_snapshot()
             .filter(|snapshot| snapshot.context.today > Date::MIN);
-        let is_upgraded = self
-            .metadata
-            .store
-            .state()
-            .is_none_or(|state| state.level >= FeatureLevel::RECOVERY);
-        let Some(mut snapshot) = snapshot.filter(|snapshot| is_upgraded && self.is_coordinator(snapshot)) else {
+        let Some(mut snapshot) = snapshot.filter(|snapshot| self.is_coordinator(snapshot)) else {
             self.lease.set_status(LeaseStatus::NotHeld);
             loop_state.leader = TieringLeaderState::default();
             *self.downsampling_error.lock() = None;

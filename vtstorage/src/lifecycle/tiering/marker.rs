@@ -15,7 +15,7 @@ pub(super) struct JobId {
     pub(super) token: u64,
 }
 
-/// The content of a marker object. Earlier releases read and write only the job.
+/// The content of a marker object. A stored one may have only the job.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct FolderMarker {
     #[serde(flatten)]
@@ -41,8 +41,7 @@ pub(super) struct StoredMarker {
 }
 
 impl JobId {
-    /// A job that no store knows. It makes the previous owner leave a folder that was taken over, even if that owner
-    /// runs an earlier release.
+    /// A job that no store knows. It makes the previous owner leave a folder that was taken over.
     pub(super) const TAKEN_OVER: Self = Self {
         generation: u64::MAX,
         token: 0,
@@ -73,7 +72,8 @@ impl FolderMarker {
         }
     }
 
-    /// Returns the day before which a missing partition counts as expired. Earlier releases record only `days_kept`.
+    /// Returns the day before which a missing partition counts as expired. A stored marker may have only
+    /// `days_kept`.
     pub(super) fn expiry_boundary(&self, today: Date) -> Option<Date> {
         self.expired_before
             .max(self.days_kept.map(|days| today.saturating_sub(days)))

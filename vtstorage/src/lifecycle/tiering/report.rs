@@ -12,9 +12,7 @@ use axum::http::StatusCode;
 use axum::middleware::from_fn;
 use axum::response::Response;
 use axum::routing::{get, post};
-use common_cluster::{
-    ColdPartition, ColdPartitionSize, FeatureLevel, FolderOwnership, PredecessorFolder, TieringReport,
-};
+use common_cluster::{ColdPartition, ColdPartitionSize, FolderOwnership, PredecessorFolder, TieringReport};
 use common_model::date::Date;
 use common_server::api::tiering::{
     BucketStatusResponse, ColdPartitionInfo, PredecessorFolderInfo, PredecessorFolderState,
@@ -174,17 +172,6 @@ impl TieringService {
         }
         if snapshot.tiering.awaits_takeover || (waiting == 0 && !snapshot.has_pending_erasure()) {
             return None;
-        }
-        if self
-            .metadata
-            .store
-            .state()
-            .is_some_and(|state| state.level < FeatureLevel::RECOVERY)
-        {
-            return Some(
-                "tiered storage operations are paused until all storage nodes run this release: upgrade all of them"
-                    .to_owned(),
-            );
         }
         if let Some(blocker) = self.schedule().blocker.filter(|_| waiting > 0) {
             return Some(format!("the oldest partition cannot be moved yet: {blocker}"));

@@ -11,7 +11,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::response::Response;
-use common_cluster::{ClusterCommand, FeatureLevel, FolderOwnership, RecoveryChange};
+use common_cluster::{ClusterCommand, FolderOwnership, RecoveryChange};
 use common_model::date::Date;
 use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
 use common_server::api::tiering::BucketActionRequest;
@@ -166,10 +166,6 @@ impl TieringService {
         folders: &BTreeSet<String>,
         own_folder: &str,
     ) -> Result<(), TieringError> {
-        if snapshot.state.level < FeatureLevel::SAFE_RESTORES {
-            let reason = "a takeover needs this release on all storage nodes: upgrade them first";
-            return Err(TakeOverRejection::NotReady(reason.to_owned()).into());
-        }
         // Wait for all leases first: nothing is claimed while one of the stores is running.
         let markers = try_join_all(folders.iter().map(|folder| wait_for_lease_expiry(bucket, folder))).await?;
         for stored in markers.iter().flatten() {

@@ -7,7 +7,7 @@ use common_base::config::ByteSize;
 use common_cluster::{
     ClusterId, ClusterSettings, ClusterState, ClusterView as _, Extent, HintCount, Incarnation, NewMember, NodeId,
     NodeQuery, NodeResponsePart, NodeResponseStream, PeerNode, PullItem, PullItemStream, PullScope, ReplicaWrite,
-    RequestPart, Slot, SlotDigest, SlotSet, SpanPullRequest, StorageNode,
+    RequestPart, Slot, SlotSet, SpanPullRequest, StorageNode,
 };
 use common_macros::boxed_async;
 use common_model::date::Date;
@@ -146,18 +146,8 @@ impl PeerNode for FakeStorageNode {
         }
         let writes = self.writes.lock().clone().into_iter();
         let mut items: Vec<_> = writes.map(|(write, _)| Ok(PullItem::Write(write))).collect();
-        let slots = pull.extent.slot_set();
-        let digest = |slot: Slot| {
-            (
-                slot,
-                SlotDigest {
-                    spans: 1,
-                    sum: u64::MAX,
-                },
-            )
-        };
         match pull.version {
-            1 => items.push(Ok(PullItem::End(slots.iter().map(digest).collect()))),
+            1 => items.push(Ok(PullItem::End)),
             _ => items.push(Err(WriteError::Storage("unreadable".into()))),
         }
         Ok(stream::iter(items).boxed())
@@ -381,12 +371,12 @@ async fn pulled_data_arrives_intact_with_its_end_marker() {
         accepts_partial: false,
     };
     let pulled: Vec<_> = node.pull(pull(1)).await.unwrap().collect().await;
-    let digest = SlotDigest {
-        spans: 1,
-        sum: u64::MAX,
-    };
-    let end = PullItem::End(slots.iter().map(|slot| (slot, digest)).collect());
-    let expected: Vec<_> = writes.iter().cloned().map(PullItem::Write).chain([end]).collect();
+    let expected: Vec<_> = writes
+        .iter()
+        .cloned()
+        .map(PullItem::Write)
+        .chain([PullItem::End])
+        .collect();
     let received: Vec<_> = pulled.into_iter().map(Result::unwrap).collect();
     assert!(received == expected);
 

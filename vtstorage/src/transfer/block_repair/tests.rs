@@ -37,7 +37,7 @@ impl MockSourceReplica {
             return futures::stream::iter([Ok(PullItem::Step(step))]).boxed();
         }
         let writes = self.writes.clone().into_iter().map(PullItem::Write);
-        let items = writes.chain([PullItem::End(BTreeMap::new())]);
+        let items = writes.chain([PullItem::End]);
         futures::stream::iter(items.map(Ok)).boxed()
     }
 }

@@ -285,21 +285,6 @@ async fn a_pause_ends_a_step_that_waits_for_its_source() {
 }
 
 #[tokio::test]
-async fn a_source_of_an_earlier_release_sends_everything_as_otlp() {
-    let all = sample_spans(30);
-    let source = TestStore::with_block(&all[1..]).await;
-    let target = TestStore::with_block(&all[..5]).await;
-    let engine = source.engine.clone();
-    let serve = move |pull: SpanPullRequest| {
-        assert_eq!(pull.scope, PullScope::All);
-        serve_pull(engine.clone(), pull).unwrap()
-    };
-    let context = transfer_context(serve, target.engine.clone()).await;
-    copier(&context, extent(SLOTS)).copy_all().await.unwrap();
-    assert_eq!(target.spans(), all[1..]);
-}
-
-#[tokio::test]
 async fn parallel_steps_copy_the_newest_day_first_and_resume_after_a_failure() {
     let mut all = sample_spans(900);
     for (index, span) in (0..).zip(&mut all) {

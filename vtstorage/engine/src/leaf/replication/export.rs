@@ -1,5 +1,5 @@
-//! Exports the spans of an extent as writes that another node can store, for repairs and for transfers during an
-//! upgrade. Unreadable data fails the export and is never skipped.
+//! Exports the spans of an extent as writes that another node can store, for repairs. Unreadable data fails the
+//! export and is never skipped.
 
 use crate::leaf::Leaf;
 use crate::leaf::extent::ExtentFilter;
@@ -35,12 +35,8 @@ pub type ExportStream = BoxStream<'static, Result<ReplicaWrite, StorageError>>;
 
 impl Leaf<'_> {
     /// Exports every span in the extent once. Each write has one tenant, one epoch and a single part without a request
-    /// id. Spans stored during the export may be missing. Dropping the stream stops the export.
-    pub fn export(self, extent: Extent) -> ExportStream {
-        self.export_day(extent, None)
-    }
-
-    /// Like [`Self::export`], restricted to one partition if `day` is given.
+    /// id. Spans stored during the export may be missing. Dropping the stream stops the export. `day`
+    /// restricts it to one partition.
     pub fn export_day(self, extent: Extent, day: Option<Date>) -> ExportStream {
         let (view, is_incomplete) = self
             .0
@@ -48,7 +44,7 @@ impl Leaf<'_> {
         self.start_export(extent, view, day, is_incomplete)
     }
 
-    /// Like [`Self::export`], but only guarantees the spans that arrived since `since`, for a replica that lost them
+    /// Like [`Self::export_day`], but only guarantees the spans that arrived since `since`, for a replica that lost them
     /// from its WAL. Data that this store has lost itself does not fail the export: after a power failure, each replica
     /// gives the others whatever it has.
     pub fn export_since(self, extent: Extent, since: UnixNanos) -> ExportStream {

@@ -56,7 +56,7 @@ impl Leaf<'_> {
         let batches = match item {
             PullItem::Write(write) => vec![self.0.decode_write(&write)?],
             PullItem::Block(packed) => background::run(move || step.unpack(&packed)?.to_batches()).await?,
-            PullItem::Step(_) | PullItem::End(_) => Vec::new(),
+            PullItem::Step(_) | PullItem::End => Vec::new(),
         };
         let mut spans = 0;
         for batch in &batches {

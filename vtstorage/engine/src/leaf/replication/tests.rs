@@ -199,7 +199,7 @@ async fn copy_matches_source_digest_even_with_mergeable_records() {
         .write_transferred(export::encode_write(&parts, &[0, 1], SLOTS).unwrap(), SLOTS)
         .await
         .unwrap();
-    let mut exports = Leaf(&source).export(Extent::all(SLOTS));
+    let mut exports = Leaf(&source).export_day(Extent::all(SLOTS), None);
     while let Some(write) = exports.next().await {
         target.write_transferred(write.unwrap(), SLOTS).await.unwrap();
     }

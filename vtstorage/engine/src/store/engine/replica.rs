@@ -4,7 +4,6 @@ use super::Engine;
 use crate::store::control::background::{self, blocking};
 use crate::store::dedup::DuplicateCandidate;
 use crate::store::hints::{HintPin, HintStore};
-use crate::store::reclaim::Urgency;
 use crate::store::rewrite::{
     DiscardCursor, DiscardProgress, DiscardStep, ForeignRowSearch, heads_overlap_extent, rows_within,
 };
@@ -127,20 +126,8 @@ impl Engine {
         self.inner.flusher.arrivals().first_block(since)
     }
 
-    /// Durably drops the rows of an extent: none of them is in a view taken after this returns, or reappears after a
-    /// restart. The extent must not be written concurrently. Returns the number of dropped rows.
-    ///
-    /// # Errors
-    /// On a disk error, or if a block with such rows is unreadable. Rows dropped before the error stay dropped.
-    pub async fn discard(&self, extent: Extent) -> Result<u64, StorageError> {
-        if heads_overlap_extent(&self.inner.heads.view(), &extent) {
-            self.flush().await?;
-        }
-        let rewriter = self.inner.rewriter.clone();
-        background::run(move || rewriter.discard(&extent)).await
-    }
-
-    /// Runs one short step of [`Self::discard`]. Call [`Self::reclaim_space`] before the next one.
+    /// Runs one short step of durably dropping the rows of an extent, which must not be written concurrently. Call
+    /// [`Self::reclaim_space`] before the next one.
     ///
     /// # Errors
     /// On a disk error. An error that may affect only one partition is part of the result instead.
@@ -149,7 +136,7 @@ impl Engine {
             self.flush().await?;
         }
         let rewriter = self.inner.rewriter.clone();
-        background::run(move || rewriter.discard_step(&step, Urgency::Deferrable)).await
+        background::run(move || rewriter.discard_step(&step)).await
     }
 
     /// Counts the rows of slots that have moved to other nodes, and leaves them out of the reported sizes from now on.

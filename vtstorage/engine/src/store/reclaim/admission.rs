@@ -60,9 +60,6 @@ impl SpaceReclaimer {
         if let Ok(reservation) = self.budget.reserve(bytes, urgency) {
             return Ok(reservation);
         }
-        if urgency == Urgency::RequiredUnlessInSnapshot && !self.is_block_in_snapshot(block)? {
-            return self.reserve_for_rewrite(block, Urgency::Required);
-        }
         if !self.can_compact(block.day) {
             return Err(SpaceShortage::DamagedPartition(block.day).into());
         }
@@ -81,13 +78,6 @@ impl SpaceReclaimer {
         }
         self.budget
             .borrow(bytes + copied_bytes.saturating_sub(block.summary.bytes))
-    }
-
-    fn is_block_in_snapshot(&self, block: &StoredBlock) -> Result<bool, StorageError> {
-        let groups = self.cached_file_groups()?;
-        Ok(groups_with_block(&groups, block)
-            .into_iter()
-            .any(|group| self.is_in_snapshot(group)))
     }
 
     fn cached_file_groups(&self) -> Result<Arc<FileGroupsByDay>, StorageError> {

@@ -27,8 +27,6 @@ pub(crate) enum Urgency {
     Deferrable,
     /// It is needed even if it frees nothing, as an erasure is.
     Required,
-    /// Other work waits for it, but it must not fill the disk with copies of the files that a snapshot holds.
-    RequiredUnlessInSnapshot,
 }
 
 /// Space that other work cannot get until this is dropped.

@@ -133,32 +133,8 @@ pub(super) fn has_min_share(rows: &RowSet, percent: u8) -> bool {
 }
 
 impl BlockRewriter {
-    /// Drops the rows of an extent from all blocks, and returns their number.
-    pub(crate) fn discard(&self, extent: &Extent) -> Result<u64, StorageError> {
-        let mut step = DiscardStep {
-            extent: extent.clone(),
-            from: DiscardCursor::default(),
-            min_garbage_percent: 0,
-        };
-        let mut dropped = 0;
-        loop {
-            let progress = self.discard_step(&step, Urgency::RequiredUnlessInSnapshot)?;
-            if let Some(error) = progress.error {
-                return Err(error);
-            }
-            dropped += progress.dropped_spans;
-            if progress.dropped_spans > 0 {
-                self.reclaimer.reclaim_if_due()?;
-            }
-            match progress.next {
-                Some(next) => step.from = next,
-                None => return Ok(dropped),
-            }
-        }
-    }
-
     /// Rewrites blocks until their space must be reclaimed, which is left to the caller.
-    pub(crate) fn discard_step(&self, step: &DiscardStep, urgency: Urgency) -> Result<DiscardProgress, StorageError> {
+    pub(crate) fn discard_step(&self, step: &DiscardStep) -> Result<DiscardProgress, StorageError> {
         let started = Instant::now();
         let filter = |block: &StoredBlock| -> Result<Option<BlockEdit>, StorageError> {
             let rows = block_rows_in_extent(block, &step.extent)?;
@@ -171,7 +147,7 @@ impl BlockRewriter {
         while let Some(block) = self.block_at(cursor) {
             cursor = DiscardCursor::after_block(&block);
             let slots = step.extent.slots_at(block.epoch());
-            let is_step_complete = match self.replace_block(block, None, urgency, Some(slots), filter) {
+            let is_step_complete = match self.replace_block(block, None, Urgency::Deferrable, Some(slots), filter) {
                 Ok(None) => false,
                 Ok(Some(rows)) => {
                     progress.dropped_spans += rows;

@@ -3,11 +3,10 @@
 
 use super::Engine;
 use crate::leaf::Leaf;
-use crate::replicas::ReplicaStore;
 use crate::store::testing::*;
 use common_cluster::{
-    ClusterState, Extent, ExtentRange, NodeId, Placement, PlacementEntry, PullScope, ReadOnlyBoundary, ReplicaWrite,
-    RequestPart, Slot, SlotSet,
+    ClusterState, Extent, ExtentRange, NodeId, Placement, PlacementEntry, ReadOnlyBoundary, ReplicaWrite, RequestPart,
+    Slot, SlotSet,
 };
 use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, TenantId};
@@ -169,7 +168,11 @@ async fn transfer_includes_a_span_merged_across_epochs() {
     send(&source, &state_with_unchanged_owners(), 1, &[start]).await;
     source.force_flush().await.unwrap();
     send(&source, &state_with_unchanged_owners(), 2, &[end]).await;
-    let writes: Vec<ReplicaWrite> = source.export(extent(1, 2), PullScope::All).try_collect().await.unwrap();
+    let writes: Vec<ReplicaWrite> = Leaf(&source)
+        .export_day(extent(1, 2), None)
+        .try_collect()
+        .await
+        .unwrap();
     for mut write in writes {
         write.parts.iter_mut().for_each(|part| part.id = request_id());
         target.write_transferred(write, SLOT_COUNT).await.unwrap();

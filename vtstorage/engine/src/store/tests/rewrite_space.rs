@@ -211,7 +211,7 @@ async fn discard_on_a_nearly_full_disk_waits_until_a_snapshot_is_deleted() {
 }
 
 #[tokio::test]
-async fn source_and_target_of_a_transfer_wait_for_a_snapshot_on_a_disk_that_is_80_percent_full() {
+async fn source_of_a_transfer_waits_for_a_snapshot_on_a_disk_that_is_80_percent_full() {
     let store = TestStore::new(1).await;
     let engine = &store.engine;
     let snapshot = store.dir.path().join("snapshot");
@@ -219,15 +219,12 @@ async fn source_and_target_of_a_transfer_wait_for_a_snapshot_on_a_disk_that_is_8
     store.set_free_bytes(DISK_BYTES / 5);
     engine.inner.disk.set_store_bytes(DISK_BYTES * 4 / 5);
     let before = chunk_files(engine);
-    let on_source = discard_in_steps(engine).await.unwrap_err();
-    let on_target = engine.discard(moved_extent()).await.unwrap_err();
-    for error in [on_source, on_target] {
-        assert!(error.to_string().contains("snapshot"), "{error}");
-    }
+    let error = discard_in_steps(engine).await.unwrap_err();
+    assert!(error.to_string().contains("snapshot"), "{error}");
     assert_eq!(chunk_files(engine), before);
 
     std::fs::remove_dir_all(snapshot).unwrap();
-    engine.discard(moved_extent()).await.unwrap();
+    discard_in_steps(engine).await.unwrap();
     assert_contains_exactly(&engine.view(), kept_spans(1));
 }
 

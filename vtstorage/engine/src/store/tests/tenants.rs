@@ -226,7 +226,11 @@ async fn exports_and_digests_match_before_and_after_expired_rows_are_deleted() {
         spans_over_days(4, 100).filter(|span| span.span % 100 == 99),
     )
     .await;
-    let writes: Vec<_> = Leaf(&source).export(Extent::all(16)).try_collect().await.unwrap();
+    let writes: Vec<_> = Leaf(&source)
+        .export_day(Extent::all(16), None)
+        .try_collect()
+        .await
+        .unwrap();
     for (number, mut write) in (1..).zip(writes) {
         write.parts[0].id = RequestId(number);
         target.write_transferred(write, 16).await.unwrap();

@@ -302,7 +302,11 @@ async fn cluster_node_replicates_its_trash_and_does_not_empty_it_on_its_own() {
     for engine in [&source, &target] {
         engine.follow_retention(TODAY - 1, trash.clone(), std::sync::Arc::default(), Some(TODAY));
     }
-    let writes: Vec<_> = Leaf(&source).export(Extent::all(16)).try_collect().await.unwrap();
+    let writes: Vec<_> = Leaf(&source)
+        .export_day(Extent::all(16), None)
+        .try_collect()
+        .await
+        .unwrap();
     for (number, mut write) in (1..).zip(writes) {
         write.parts[0].id = RequestId(number);
         target.write_transferred(write, 16).await.unwrap();

@@ -48,7 +48,7 @@ async fn fill(engine: &Engine) {
 }
 
 async fn move_to(target: &Engine, from: &Engine, extent: Extent) -> usize {
-    let mut exports = Leaf(from).export(extent);
+    let mut exports = Leaf(from).export_day(extent, None);
     let mut messages = 0;
     while let Some(write) = exports.next().await {
         let mut write = write.unwrap();
