@@ -96,6 +96,41 @@ test('a Jaeger trace is parsed with parents, failures and links', () => {
   );
 });
 
+test('the parents in a Jaeger trace follow the rules for stored traces', () => {
+  /** @param {[string, string, string][]} rows The ID, the parent's ID and the kind of each span */
+  const parents = (rows) => {
+    const spans = rows.map(([spanID, parentSpanID, kind], startTime) => ({
+      spanID,
+      parentSpanID,
+      startTime,
+      tags: [{ key: 'span.kind', value: kind }],
+    }));
+    return jaegerOutline({ spans }).spans.parent;
+  };
+  const repeatedId = parents([
+    ['2', '1', 'internal'],
+    ['1', '', 'internal'],
+    ['1', '', 'internal'],
+  ]);
+  assert.deepEqual(repeatedId, [1, -1, -1]);
+  for (const serverParent of ['1', '']) {
+    const sharedId = parents([
+      ['1', '', 'server'],
+      ['2', '1', 'client'],
+      ['2', serverParent, 'server'],
+      ['3', '2', 'internal'],
+    ]);
+    assert.deepEqual(sharedId, [-1, 0, 1, 2]);
+  }
+  const unrelatedServer = parents([
+    ['1', '', 'server'],
+    ['2', '1', 'client'],
+    ['3', '1', 'client'],
+    ['2', '3', 'server'],
+  ]);
+  assert.deepEqual(unrelatedServer, [-1, 0, 0, 2]);
+});
+
 test('JSON is pretty-printed with its numbers unchanged, and other text is left alone', () => {
   const text = String.raw`{"id":9007199254740993,"none":{},"list":[1.0,"]"],"of":[{"say":"a\nb \u00e4\\n"}]}`;
   const lines = ['{', '  "id": 9007199254740993,', '  "none": {},', '  "list": [1.0, "]"],', '  "of": [', '    {', '      "say": "a'];

@@ -35,17 +35,13 @@ const SUMMARY_ATTRIBUTES = [
 export function jaegerOutline(trace, outcomeKeys = []) {
   const spans = [...(trace.spans ?? [])].sort((a, b) => a.startTime - b.startTime);
   const first = spans[0]?.startTime ?? 0;
-  const indexes = new Map(spans.map((span, index) => [span.spanID, index]));
   const [names, services, attributes] = [createStringTable(), createStringTable(), createStringTable()];
   return {
     trace_id: String(trace.traceID ?? ''),
     start: String(BigInt(Math.round(first)) * 1000n),
     spans: {
       id: spans.map((span) => String(span.spanID)),
-      parent: spans.map((span) => {
-        const parent = parentOf(span);
-        return parent ? (indexes.get(parent) ?? -2) : -1;
-      }),
+      parent: resolveParents(spans),
       start: spans.map((span) => (span.startTime - first) * 1000),
       duration: spans.map((span) => span.duration * 1000),
       kind: spans.map((span) =>
@@ -68,6 +64,27 @@ export function jaegerOutline(trace, outcomeKeys = []) {
     errors: recordedErrors(spans),
     outcome_inputs: groupByAttributes(spans, outcomeKeys),
   };
+}
+
+/**
+ * Returns the index of each span's parent: -1 for a root, and -2 if the parent is missing. The IDs of a file stay in the browser, so this
+ * repeats the rules of `common/model/src/span/parents.rs`. The server breaks cycles.
+ * @param {any[]} spans
+ * @returns {number[]}
+ */
+function resolveParents(spans) {
+  const firstWithId = (/** @type {(span: any, index: number) => boolean} */ isIncluded) =>
+    new Map(spans.flatMap((span, index) => (isIncluded(span, index) ? [/** @type {const} */ ([span.spanID, index])] : [])).reverse());
+  const all = firstWithId(() => true);
+  const clients = firstWithId((span) => tag(span, 'span.kind') === 'client');
+  const byId = spans.map((span) => (parentOf(span) ? (all.get(parentOf(span)) ?? -2) : -1));
+  // A server span that shares the ID of its client span is the child of that span, and gets the children.
+  const callers = spans.map((span, index) => {
+    const client = tag(span, 'span.kind') === 'server' ? clients.get(span.spanID) : undefined;
+    return client !== undefined && [byId[client], -1, index].includes(byId[index]) ? client : undefined;
+  });
+  const servers = firstWithId((_, index) => callers[index] !== undefined);
+  return byId.map((parent, index) => callers[index] ?? servers.get(spans[parent]?.spanID) ?? parent);
 }
 
 /** The status code as in OTLP. @param {any} span */

@@ -6,6 +6,8 @@ use super::CallReporter;
 use super::lookup::{CallSpan, TokenReport};
 use crate::role::SpanRole;
 use common_model::ids::{SpanId, TraceId};
+use common_model::span::SpanKind;
+use common_model::span::parents::{SpanLineage, resolve_tree};
 use common_plan::contract::QueryError;
 use common_plan::query::AggregateGroups;
 use common_plan::schedule::maybe_yield;
@@ -72,13 +74,22 @@ impl<'s, 'g> TraceCalls<'s, 'g> {
         }
     }
 
+    /// Returns for each span the index of the candidate that its `ancestor` id refers to. There are no cycles.
+    fn resolve(&self, ancestor: fn(&CallSpan<'_>) -> Option<SpanId>) -> Vec<Option<usize>> {
+        let lineages = self.spans.iter().map(|span| SpanLineage {
+            id: span.id,
+            parent: ancestor(span),
+            kind: SpanKind::UNSPECIFIED,
+        });
+        resolve_tree(lineages).iter().map(|parent| parent.index()).collect()
+    }
+
     fn match_nested_spans(&mut self) {
         let spans = self.spans;
-        let indexes: HashMap<SpanId, usize> = spans.iter().map(|span| span.id).zip(0..).collect();
+        let enclosing = self.resolve(|span| span.enclosing);
         let mut children = BTreeMap::<usize, Vec<usize>>::new();
         for (index, span) in spans.iter().enumerate() {
-            let outer = span.enclosing.and_then(|id| indexes.get(&id));
-            if let Some(&outer) = outer.filter(|outer| is_tool(&spans[**outer]) == is_tool(span)) {
+            if let Some(outer) = enclosing[index].filter(|outer| is_tool(&spans[*outer]) == is_tool(span)) {
                 children.entry(outer).or_default().push(index);
             }
         }
@@ -114,9 +125,10 @@ impl<'s, 'g> TraceCalls<'s, 'g> {
     /// Matches spans without a model operation that repeat the sum of the calls below their agents and tools.
     fn match_totals_around_agents(&mut self) {
         let spans = self.spans;
-        let mut sums = HashMap::<SpanId, (u64, usize)>::new();
+        let enclosing_calls = self.resolve(|span| span.enclosing_call);
+        let mut sums = HashMap::<usize, (u64, usize)>::new();
         for (index, span) in spans.iter().enumerate() {
-            if let (Some(outer), Some(input)) = (span.enclosing_call, span.input)
+            if let (Some(outer), Some(input)) = (enclosing_calls[index], span.input)
                 && matches!(
                     spans[self.counted(index)].role,
                     SpanRole::Model | SpanRole::InferredModel
@@ -128,7 +140,7 @@ impl<'s, 'g> TraceCalls<'s, 'g> {
             }
         }
         for (index, span) in spans.iter().enumerate() {
-            if let Some(&(sum, inner)) = sums.get(&span.id)
+            if let Some(&(sum, inner)) = sums.get(&index)
                 && span.role != SpanRole::Model
                 && self.replaced_by[index].is_none()
                 && (span.has_only_usage() || span.input.is_some_and(|input| input.normalized == sum))

@@ -94,6 +94,18 @@ fn nested_spans_are_one_call_only_if_their_ids_or_counts_agree() {
 }
 
 #[test]
+fn a_call_is_nested_in_the_first_span_with_the_id_of_its_parent() {
+    let spans = [
+        report((1, 0), 10..20, "client", CALL, "in=9 out=2"),
+        report((2, 1), 11..19, "client", CALL, "in=9 out=2"),
+        // The repeated response id makes these two candidates as well.
+        report((1, 0), 30..40, "client", CALL, "in=5 out=5 id=b"),
+        report((3, 0), 50..60, "client", CALL, "in=6 out=6 id=b"),
+    ];
+    assert_eq!(duplicate_ids(&spans), [1]);
+}
+
+#[test]
 fn calls_under_a_leaked_context_all_count() {
     let spans = [
         report((1, 0), 10..20, "client", CALL, "in=9 out=2"),

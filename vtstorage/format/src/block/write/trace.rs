@@ -91,7 +91,7 @@ pub(super) fn prefetch_rows(batches: &[Arc<SpanBatch>], rows: &[RowRef]) -> usiz
     rows.len()
 }
 
-/// Maps span ids to row offsets within a trace, to resolve parents.
+/// Maps span ids to row offsets within a trace, to resolve [parents](common_model::span::parents).
 pub(super) enum SpanIdIndex {
     Linear(Vec<SpanId>),
     Hashed(HashMap<SpanId, u32>),
@@ -106,7 +106,8 @@ impl SpanIdIndex {
         if rows.len() <= MAX_LINEAR_SEARCH_ROWS {
             Self::Linear(ids.collect())
         } else {
-            Self::Hashed(ids.zip(0..).collect())
+            // In reverse, so that the first row with an id replaces the others.
+            Self::Hashed(ids.zip(0..rows.len() as u32).rev().collect())
         }
     }
 

@@ -359,6 +359,24 @@ fn a_span_stored_under_two_epochs_is_one_call() {
 }
 
 #[test]
+fn the_first_span_with_an_id_is_the_parent_in_a_trace_of_any_size() {
+    for padding in [0, 60] {
+        let [shop, cart, stock] = trace(0, NOON, 1);
+        let internal = |span_id| Span {
+            span_id,
+            parent_span_id: Some(stock[0].span_id),
+            kind: SpanKind::INTERNAL,
+            ..stock[0].clone()
+        };
+        let ids = (0..padding).map(|number| SpanId([100 + number; 8]));
+        let others: Vec<Span> = ids.chain([shop[1].span_id]).map(internal).collect();
+        let mut store = FakeStore::default();
+        store.flush([shop, cart, stock, others].concat());
+        store.check(TimeRange::ALL);
+    }
+}
+
+#[test]
 fn a_late_parent_in_the_heads_is_found_long_before_the_range() {
     let mut store = FakeStore::default();
     let gap = HOUR;
