@@ -11,6 +11,7 @@ pub mod memory;
 pub mod open_files;
 pub mod reload;
 pub mod rpc_status;
+pub mod similar_names;
 pub mod telemetry;
 pub mod tls;
 pub mod version;

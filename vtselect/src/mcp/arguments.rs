@@ -1,9 +1,10 @@
 //! Validates the arguments of a tool call. Unambiguous values are accepted in any form, such as a number in quotes. No
 //! argument is silently ignored.
 
-use super::render::{self, MAX_NAME_BYTES, closest_match, quoted};
+use super::render::{self, MAX_NAME_BYTES, quoted};
 use super::report::ToolError;
 use super::tool::{McpTool, ToolParameter, ToolParameterType};
+use common_base::similar_names::closest_match;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::scalar::{TimeArgument, parse_duration};
 use serde_json::{Map, Value};
@@ -197,8 +198,10 @@ fn unknown_argument_error(tool: &McpTool, name: &str, arguments: &Map<String, Va
             .iter()
             .filter(|(foreign_names, _)| foreign_names.contains(&name));
         let mut names = std::iter::once(name).chain(synonyms.flat_map(|(_, local_names)| local_names.iter().copied()));
-        let exact_match = names.find(|name| known.contains(name)).map(str::to_owned);
-        exact_match.or_else(|| closest_match(name, &known, |known| (**known).into()).map(|known| (*known).to_owned()))
+        let exact_match = names.find(|name| known.contains(name));
+        exact_match
+            .or_else(|| closest_match(name, known.iter().copied()))
+            .map(str::to_owned)
     };
     let renamed = arguments
         .iter()

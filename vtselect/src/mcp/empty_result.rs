@@ -1,13 +1,12 @@
 //! Explains empty results. Without an explanation, a model would keep guessing or conclude that there is no problem.
 
-use super::render::{
-    self, MAX_NAME_BYTES, MAX_VALUE_BYTES, SECOND_NANOS, closest_match, format_period, pluralize, quoted,
-};
+use super::render::{self, MAX_NAME_BYTES, MAX_VALUE_BYTES, SECOND_NANOS, format_period, pluralize, quoted};
 use super::report::{ToolError, ToolReport, ToolResult};
 use super::selection::{ArgumentCondition, ToolSpanSelection, all_of, comparison, conjuncts, format_conjunct};
 use super::tool_call::McpToolCall;
 use super::tools::list_attributes::{self, count_attributes, top_values};
 use crate::tempo::metrics::compile_metrics_filter;
+use common_base::similar_names::closest_match;
 use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use common_model::value::AttrValue;
 use common_plan::query::{CompareOp, SpanFilter};
@@ -185,14 +184,15 @@ fn diagnose_condition(
         attribute,
         MAX_SUGGESTION_CANDIDATES,
     )?;
-    let known = known.into_iter().map(|(value, _)| value);
+    let texts = known.iter().filter_map(|(value, _)| value.as_str());
+    let known = known.iter().map(|(value, _)| value.clone());
     let suggestion = match value {
         TraceQlLiteral::Str(text) => known.clone().find(|known| known.to_text() == **text).or_else(|| {
-            let texts = known.clone().filter(|known| known.as_str().is_some());
             // Different digits are not a typo: version 1.3 is no correction of 1.2.
             let digits = |text: &str| text.replace(|ch: char| !ch.is_ascii_digit(), "");
-            closest_match(text, texts, |known| known.as_str().unwrap_or_default().into())
-                .filter(|known| digits(text).is_empty() || digits(text) == digits(&known.to_text()))
+            closest_match(text, texts)
+                .filter(|known| digits(text).is_empty() || digits(text) == digits(known))
+                .map(AttrValue::from)
         }),
         // Some applications send numbers as strings.
         other => known.clone().find(|known| known.to_text() == other.to_string()),
@@ -255,9 +255,9 @@ pub(super) fn suggest_attribute(
     let known = stored
         .take(MAX_SUGGESTION_CANDIDATES)
         .chain(fields.filter_map(TraceQlAttribute::intrinsic));
-    Ok(closest_match(&unknown.key(), known, |known| {
-        known.key().to_string().into()
-    }))
+    let known = Vec::from_iter(known);
+    let key = closest_match(&unknown.key(), known.iter().map(|known| known.key().to_string()));
+    Ok(known.into_iter().find(|known| key.as_deref() == Some(&*known.key())))
 }
 
 /// Returns the changed arguments of the call, with the corrected conditions substituted.

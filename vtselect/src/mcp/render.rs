@@ -5,7 +5,6 @@ use common_model::span::SpanKind;
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
 use common_plan::query::scalar::format_rfc3339;
-use std::borrow::Cow;
 use std::fmt::Write as _;
 use vtselect_findings::{Proportion, SpanOperation};
 use vtselect_traceql::attribute::{AttributeName, TraceQlAttribute};
@@ -232,43 +231,6 @@ pub(super) fn format_bounds(range: TimeRange) -> [String; 2] {
 pub(super) fn format_period(range: TimeRange) -> String {
     let [start, end] = format_bounds(range);
     format!("from {start} to {end}")
-}
-
-/// Returns the candidate that was probably intended by an unknown `name`: one that differs by a typo, or has more or
-/// fewer words.
-pub(super) fn closest_match<T>(
-    name: &str,
-    candidates: impl IntoIterator<Item = T>,
-    name_of: impl Fn(&T) -> Cow<'_, str>,
-) -> Option<T> {
-    const MIN_SIMILARITY: f64 = 0.65;
-    let words = |name: &str| -> Vec<String> {
-        let words = name.split(|ch: char| !ch.is_alphanumeric());
-        words.filter(|word| !word.is_empty()).map(str::to_lowercase).collect()
-    };
-    // Limit the length, because the cost of a comparison is the product of both lengths.
-    let name_words = Some(name).filter(|name| name.len() <= MAX_VALUE_BYTES).map(words)?;
-    let similarity = |other: &str| {
-        let other = words(other);
-        let joined_name = name_words.concat();
-        let joined_other = other.concat();
-        let edit_similarity = strsim::normalized_damerau_levenshtein(&joined_name, &joined_other);
-        let is_superset = joined_name.len() >= 3
-            && (joined_other.contains(&joined_name) || name_words.iter().all(|word| other.contains(word)));
-        let is_subset = !other.is_empty() && other.iter().all(|word| name_words.contains(word));
-        edit_similarity.max(if is_superset || is_subset {
-            MIN_SIMILARITY + edit_similarity / 10.0
-        } else {
-            0.0
-        })
-    };
-    let short = candidates
-        .into_iter()
-        .filter(|candidate| name_of(candidate).len() <= MAX_VALUE_BYTES);
-    let scored = short.map(|candidate| (similarity(&name_of(&candidate)), candidate));
-    // The first candidate wins a tie.
-    let nearest = scored.min_by(|a, b| b.0.total_cmp(&a.0))?;
-    (nearest.0 >= MIN_SIMILARITY).then_some(nearest.1)
 }
 
 #[cfg(test)]

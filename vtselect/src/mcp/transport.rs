@@ -2,7 +2,7 @@
 //! response.
 
 use super::message::{JsonRpcError, JsonRpcRequest, LEGACY_VERSIONS, server_info, supported_versions};
-use super::render::{MAX_NAME_BYTES, closest_match, quoted};
+use super::render::{MAX_NAME_BYTES, quoted};
 use super::tool::McpTool;
 use super::tool_call::{self, McpRequestContext};
 use super::tools::{INSTRUCTIONS, TOOLS};
@@ -15,6 +15,7 @@ use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::post;
 use axum::{Json, Router};
+use common_base::similar_names::closest_match;
 use common_server::access::{MCP_PATH, MCP_TEMPO_PATH};
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::tenant_from_headers;
@@ -113,7 +114,7 @@ async fn call_tool(runner: &QueryRunner, request: &Parts, message: &JsonRpcReque
     let name = message.string_param("name").unwrap_or_default();
     let Some(tool) = TOOLS.into_iter().find(|tool| tool.name == name) else {
         let names = TOOLS.map(|tool| tool.name);
-        let suggestion = closest_match(name, names, |name| (*name).into());
+        let suggestion = closest_match(name, names);
         let hint = suggestion.map_or_else(
             || format!("available tools: {}", names.join(", ")),
             |name| format!("try {name}"),

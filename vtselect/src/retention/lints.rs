@@ -1,6 +1,7 @@
 //! Lints for retention rules: warns about likely mistakes that would lose traces. Pure.
 
 use super::literals::{self, RuleLiterals};
+use common_base::similar_names::closest_match;
 use common_cluster::{RetentionRule, RetentionRules, RuleTenants};
 use common_model::date::Date;
 use common_model::ids::TenantId;
@@ -10,9 +11,6 @@ use std::sync::Arc;
 
 /// Maximum number of tenants, rules or strings listed in one warning.
 const MAX_LISTED_ITEMS: usize = 5;
-/// Longer keys get no suggestion, because comparing two keys takes time proportional to the product of their lengths.
-const MAX_COMPARED_KEY_LEN: usize = 200;
-const MIN_SIMILARITY: f64 = 0.7;
 
 /// The keys of stored attributes, with their levels.
 pub(super) type StoredAttributeKeys = BTreeSet<(AttrLevel, Arc<str>)>;
@@ -152,12 +150,8 @@ pub(super) fn check_unknown_attributes(rule: &RetentionRule, stored: &StoredAttr
 }
 
 fn most_similar_key<'k>(key: &str, stored: &'k StoredAttributeKeys) -> Option<&'k (AttrLevel, Arc<str>)> {
-    let short = stored
-        .iter()
-        .filter(|(_, known)| known.len().max(key.len()) <= MAX_COMPARED_KEY_LEN);
-    let scored = short.map(|known| (strsim::normalized_damerau_levenshtein(key, &known.1), known));
-    let (similarity, known) = scored.max_by(|a, b| a.0.total_cmp(&b.0))?;
-    (similarity >= MIN_SIMILARITY).then_some(known)
+    let similar = closest_match(key, stored.iter().map(|(_, known)| known))?;
+    stored.iter().find(|(_, known)| known == similar)
 }
 
 fn level_plural(level: AttrLevel) -> &'static str {

@@ -1,5 +1,6 @@
 //! The names and arities of a binary's flags, extracted from the clap command for use by the configuration layers.
 
+use crate::similar_names::closest_match;
 use clap::{Arg, ArgAction, Command};
 
 /// The number of values that a flag takes.
@@ -54,7 +55,7 @@ impl FlagDefinitions {
 
     /// Returns the flag name most similar to a mistyped one, if any is similar enough.
     pub(super) fn nearest(&self, name: &str) -> Option<String> {
-        nearest(name, self.0.iter().map(|definition| definition.name.as_str()))
+        closest_match(name, self.0.iter().map(|definition| &definition.name)).cloned()
     }
 }
 
@@ -89,15 +90,4 @@ fn into_switch(arg: Arg) -> Arg {
         .require_equals(true)
         .default_missing_value("true")
         .value_name("BOOL")
-}
-
-/// Returns the name in `known` most similar to `name`, if it is similar enough to be the intended one.
-pub(super) fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<String> {
-    const MIN_SIMILARITY: f64 = 0.8;
-    let name = name.to_lowercase();
-    known
-        .map(|candidate| (strsim::jaro_winkler(&name, &candidate.to_lowercase()), candidate))
-        .filter(|(similarity, _)| *similarity >= MIN_SIMILARITY)
-        .max_by(|a, b| a.0.total_cmp(&b.0))
-        .map(|(_, candidate)| candidate.to_owned())
 }

@@ -2,8 +2,9 @@
 //! underscores, case-insensitive (`--storage.walSync` is `VT_storage_walSync` or `VT_STORAGE_WALSYNC`).
 
 use super::ConfigError;
-use super::definitions::{FlagDefinitions, nearest};
+use super::definitions::FlagDefinitions;
 use super::other_binaries::is_known;
+use crate::similar_names::closest_match;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
@@ -73,9 +74,9 @@ pub(super) fn read(
 }
 
 fn unknown_variable_error(definitions: &FlagDefinitions, prefix: &str, name: &str) -> ConfigError {
-    let variables: Vec<String> = definitions.iter().map(|d| variable_name(prefix, &d.name)).collect();
+    let variables = definitions.iter().map(|d| variable_name(prefix, &d.name));
     ConfigError::UnknownVariable {
-        nearest: nearest(name, variables.iter().map(String::as_str)),
+        nearest: closest_match(name, variables),
         name: name.to_owned(),
     }
 }

@@ -1,6 +1,7 @@
 //! Finds ignored parameters that a request has misspelled, or that are meant to filter. Other unknown ones are no mistake,
 //! because clients routinely send parameters that only tune another backend.
 
+use common_base::similar_names::similarity;
 use common_plan::contract::{CaveatReason, QueryCaveats};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -71,6 +72,8 @@ fn advise(ignored: &str, sent: &BTreeSet<String>, read: &BTreeSet<String>) -> Op
     let synonyms = FILTER_NAMES.into_iter().find(|names| names.contains(&ignored));
     let score = |missing: &str| match synonyms {
         Some(names) if names.contains(&missing) => 1.0,
+        // Tempo's API is the only one that abbreviates this name.
+        _ if (ignored, missing) == ("query", "q") => 1.0,
         _ => similarity(ignored, missing),
     };
     let scored = read.difference(sent).map(|missing| (score(missing), missing));
@@ -92,12 +95,4 @@ fn advise(ignored: &str, sent: &BTreeSet<String>, read: &BTreeSet<String>) -> Op
         Some(name) => format!("put the condition into the parameter {name}"),
         None => "this endpoint has no such filter".to_owned(),
     })
-}
-
-fn similarity(ignored: &str, missing: &str) -> f64 {
-    match (ignored, missing) {
-        // Tempo's API is the only one that abbreviates this name.
-        ("query", "q") => 1.0,
-        _ => strsim::normalized_damerau_levenshtein(&ignored.to_lowercase(), &missing.to_lowercase()),
-    }
 }

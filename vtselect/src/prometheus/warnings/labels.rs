@@ -1,12 +1,12 @@
 //! Warnings about label names. Any attribute can be a label, so they depend on the stored spans.
 
 use super::matchers::check_enumerated;
-use super::nearest;
 use crate::prometheus::label::{
     AttributeLabels, aliased_label, builtin_labels, fallback_source, label_source, sanitize_name,
 };
 use crate::prometheus::metric::{BUCKET_LABEL, NAME_LABEL, SpanMetricFamily};
 use crate::prometheus::selection::{KeptLabels, MetricSelection};
+use common_base::similar_names::{closest_match, most_similar};
 use common_plan::contract::{CaveatReason, QueryCaveats};
 use promql_parser::label::Matcher;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,8 +15,6 @@ use vtselect_runner::query::checks::attribute_synonyms;
 
 /// Maximum number of attributes among which a similar label is sought.
 const MAX_CANDIDATES: usize = 1_000;
-/// A label that is less similar than this to the written one has another meaning, even if it can match.
-const MIN_SIMILARITY: f64 = 0.5;
 
 /// Collects the warnings about the labels of a request's selections.
 #[derive(Default)]
@@ -143,9 +141,8 @@ fn nearest_label(family: SpanMetricFamily, matcher: &Matcher, attributes: &Attri
         let values = label_source(family, label, attributes).and_then(|source| source.possible_values());
         values.is_none_or(|values| values.iter().any(|value| matcher.is_match(value)))
     };
-    nearest(&name, labels.iter().filter(can_match))
-        .filter(|label| strsim::sorensen_dice(&name, label) >= MIN_SIMILARITY)
-        .or_else(|| nearest(&name, labels.iter()))
+    closest_match(&name, labels.iter().filter(can_match))
+        .or_else(|| most_similar(&name, &labels))
         .cloned()
 }
 

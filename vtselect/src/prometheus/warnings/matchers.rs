@@ -1,10 +1,10 @@
 //! Warnings about label matchers that no series can satisfy, whatever spans are stored.
 
-use super::nearest;
 use crate::prometheus::buckets::select_buckets;
 use crate::prometheus::label::{LabelSource, predefined_source, sanitize_name};
 use crate::prometheus::metric::{BUCKET_LABEL, NAME_LABEL, SpanMetricDef, SpanMetricFamily, split_histogram_suffix};
 use crate::prometheus::spelled_values::{SpelledValues, is_positive};
+use common_base::similar_names::most_similar;
 use promql_parser::label::{MatchOp, Matcher};
 use std::collections::BTreeMap;
 
@@ -65,7 +65,7 @@ fn check_buckets(metric: &SpanMetricDef, matchers: &[Matcher]) -> Option<String>
 pub(super) fn check_enumerated(label: &str, source: &LabelSource, matchers: &[Matcher]) -> Option<String> {
     let values = source.possible_values()?;
     let advice = |matcher: &Matcher| {
-        let similar = nearest(&matcher.value, values.iter()).map_or("", String::as_str);
+        let similar = most_similar(&matcher.value, values.iter()).map_or("", String::as_str);
         format!("the nearest value is {label}={similar:?}, out of {values:?}")
     };
     if !values.iter().any(|value| accepts(matchers, value)) {

@@ -9,14 +9,10 @@ mod names;
 
 pub(super) use labels::LabelWarnings;
 
-use super::label::sanitize_name;
 use super::selector::{alternatives, has_name, histogram_series, resolve_alternative, resolve_match_param};
 use common_plan::contract::{CaveatReason, QueryCaveats};
 use promql_parser::parser::token::{T_COUNT, T_GROUP};
 use promql_parser::parser::{Expr, VectorSelector};
-
-/// Bounds the time to find a similar name.
-const MAX_COMPARED_CHARS: usize = 100;
 
 /// What the enclosing expression does with a selector.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -109,17 +105,4 @@ fn check_selector(selector: &VectorSelector, usage: SelectorUse, caveats: &Query
             warning => add(CaveatReason::NoEffect, warning),
         }
     }
-}
-
-/// Returns the candidate that shares the most pairs of letters with `text`. Unlike an edit distance, this also finds
-/// `STATUS_CODE_ERROR` for `error`.
-fn nearest<T: AsRef<str>>(text: &str, candidates: impl Iterator<Item = T>) -> Option<T> {
-    let normalize =
-        |text: &str| sanitize_name(&text.chars().take(MAX_COMPARED_CHARS).collect::<String>()).to_lowercase();
-    let text = normalize(text);
-    let scored = candidates.map(|candidate| (strsim::sorensen_dice(&text, &normalize(candidate.as_ref())), candidate));
-    // Among equals, this keeps the first.
-    scored
-        .min_by(|a, b| b.0.total_cmp(&a.0))
-        .map(|(_, candidate)| candidate)
 }

@@ -1,9 +1,9 @@
 //! Warnings about metric names.
 
-use super::nearest;
 use crate::prometheus::label::sanitize_name;
 use crate::prometheus::metric::{NAME_LABEL, SpanMetricDef, listed_metrics};
 use crate::prometheus::metric_name::{is_recording_rule, resolve_name, split_namespace, strip_last_words};
+use common_base::similar_names::most_similar;
 use promql_parser::label::Matcher;
 
 /// The ends of the names of metrics that other systems derive from spans, without `_total`, and what to use instead.
@@ -48,7 +48,7 @@ fn advice(name: &str) -> String {
     let has_own_family = sanitized.starts_with("gen_ai") || sanitized.starts_with("traces_");
     let similar = match split_namespace(&sanitized) {
         Some((_, metric)) if !has_own_family => metric.name,
-        _ => nearest(name, listed_metrics().map(|metric| metric.name)).unwrap_or_default(),
+        _ => most_similar(name, listed_metrics().map(|metric| metric.name)).unwrap_or_default(),
     };
     if is_recording_rule(name) {
         format!("vt does not store recording rules, so use the rule's expression; the nearest metric is {similar}")

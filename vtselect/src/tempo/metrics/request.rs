@@ -3,6 +3,7 @@
 use super::{MetricsIntervals, default_step};
 use crate::tempo::error::TempoApiError;
 use crate::tempo::request::{TempoCall, parse_duration_nanos, parse_traceql};
+use common_base::similar_names::closest_match;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::scalar::parse_rfc3339_url_param;
 use vtselect_traceql::ast::{MetricsExpr, MetricsFunction, TraceQlBody, TraceQlHint, TraceQlLiteral};
@@ -14,8 +15,6 @@ const MAX_EXEMPLARS: usize = 100;
 
 /// The hints that affect a metrics query.
 const HINTS: [&str; 3] = ["attributes", "exemplars", "extrapolate"];
-/// An unknown hint that is at least this similar to a known one is taken for a typo.
-const MIN_HINT_SIMILARITY: f64 = 0.7;
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 const DEFAULT_RANGE_NANOS: u64 = 3_600 * NANOS_PER_SECOND;
@@ -154,9 +153,7 @@ fn invalid_hint(name: &str, expected: &str, value: &TraceQlLiteral) -> TempoApiE
 fn misspelled_hint_warning(hints: &[TraceQlHint]) -> Option<String> {
     let mut unknown = hints.iter().filter(|hint| !HINTS.contains(&hint.name.as_str()));
     unknown.find_map(|hint| {
-        let name = hint.name.to_ascii_lowercase();
-        let is_similar = |known: &&str| strsim::normalized_levenshtein(&name, known) >= MIN_HINT_SIMILARITY;
-        let known = HINTS.into_iter().find(is_similar)?;
+        let known = closest_match(&hint.name, HINTS)?;
         Some(format!(
             "the hint {} is ignored: did you mean {known}?",
             hint.name.escape_default()
