@@ -1,18 +1,18 @@
 //! The trash period and the tiering schedule that are in effect, for `/cluster/settings` and `/cluster/status`.
 
+use super::transfer_rate;
 use common_base::config::Period;
 use common_cluster::{ClusterState, DownsamplingState, LifecycleBlocker, TieringSchedule};
 use common_model::date::Date;
-use common_server::api::settings::{EffectiveLifecycleInfo, ReadOnlyPartitionsInfo};
+use common_server::api::settings::{ClusterOnlySettings, ReadOnlyPartitionsInfo};
 use std::time::Duration;
 
 fn whole_seconds(duration: Duration) -> Period {
     Period::from_secs(duration.as_secs())
 }
 
-/// Returns the trash period and the tiering schedule that are in effect in a cluster.
-pub(super) fn effective_values(state: &ClusterState) -> EffectiveLifecycleInfo {
-    let trash = state.trash_period(Duration::ZERO);
+/// Returns the replication settings of a cluster, and the tiering schedule that is in effect.
+pub(super) fn cluster_only_settings(state: &ClusterState) -> ClusterOnlySettings {
     let tiering = state.tiering_schedule(TieringSchedule::default());
     let uses_tiering = state
         .members
@@ -28,8 +28,10 @@ pub(super) fn effective_values(state: &ClusterState) -> EffectiveLifecycleInfo {
         _ => None,
     };
     let tiering = tiering.confirmed();
-    EffectiveLifecycleInfo {
-        trash_period_seconds: trash.confirmed().map(|period| period.as_secs()),
+    ClusterOnlySettings {
+        replication_factor: state.settings.replication_factor,
+        slots: state.settings.slots,
+        transfer_rate: transfer_rate::format(state.transfers.bytes_per_second),
         bucket_after_days: tiering.map(|schedule| schedule.after_days),
         bucket_local_copy_seconds: tiering.map(|schedule| schedule.local_copy_period.as_secs()),
         lifecycle_blocked: blocked,
@@ -101,7 +103,7 @@ mod tests {
     }
 
     fn effective_settings(state: &ClusterState) -> Value {
-        json!(effective_values(state))
+        json!(cluster_only_settings(state))
     }
 
     #[test]
@@ -110,7 +112,9 @@ mod tests {
         report(&mut state, 1, 43_200, Some(2));
         report(&mut state, 2, 1, Some(30));
         let expected = json!({
-            "trash_period_seconds": 43_200,
+            "replication_factor": state.settings.replication_factor,
+            "slots": state.settings.slots,
+            "transfer_rate": "default",
             "bucket_after_days": 30,
             "bucket_local_copy_seconds": 60,
             "lifecycle_blocked": null,
@@ -128,7 +132,7 @@ mod tests {
         let blocked = |state: &ClusterState| effective_settings(state)["lifecycle_blocked"].to_string();
         report(&mut state, 1, 60, Some(2));
         assert!(blocked(&state).contains("n2:1 has not reported"));
-        assert_eq!(effective_settings(&state)["trash_period_seconds"], Value::Null);
+        assert_eq!(effective_settings(&state)["bucket_after_days"], Value::Null);
         report(&mut state, 2, 60, None);
         assert!(blocked(&state).contains("n2:1 was started without --bucket.url"));
         report(&mut state, 1, 60, None);

@@ -4,7 +4,7 @@ use super::in_sync::InSyncApiDoc;
 use super::internal::InternalApiDoc;
 use super::planned_stop::PlannedStopApiDoc;
 use super::rebalancing::RebalancingApiDoc;
-use super::settings::{SettingsApiDoc, StandaloneSettingsApiDoc};
+use super::settings::SettingsApiDoc;
 use super::standalone_status::StandaloneStatusApiDoc;
 use super::status::StatusApiDoc;
 use super::verification::VerificationApiDoc;
@@ -18,15 +18,12 @@ use utoipa::openapi::OpenApi;
 
 /// Describes the admin API of a standalone store.
 pub fn standalone_openapi() -> OpenApi {
-    store_openapi()
-        .merge_from(StandaloneSettingsApiDoc::openapi())
-        .merge_from(StandaloneStatusApiDoc::openapi())
+    store_openapi().merge_from(StandaloneStatusApiDoc::openapi())
 }
 
 /// Describes the admin API of a storage node in a cluster.
 pub(crate) fn cluster_openapi() -> OpenApi {
     store_openapi()
-        .merge_from(SettingsApiDoc::openapi())
         .merge_from(StatusApiDoc::openapi())
         .merge_from(InSyncApiDoc::openapi())
         .merge_from(PlannedStopApiDoc::openapi())
@@ -37,6 +34,7 @@ pub(crate) fn cluster_openapi() -> OpenApi {
 /// Describes the routes that both kinds of store serve.
 fn store_openapi() -> OpenApi {
     InternalApiDoc::openapi()
+        .merge_from(SettingsApiDoc::openapi())
         .merge_from(SnapshotApiDoc::openapi())
         .merge_from(BackupApiDoc::openapi())
         .merge_from(TenantsApiDoc::openapi())

@@ -1,5 +1,4 @@
-//! `/cluster/settings`: reads and changes the settings of a cluster or a standalone node. Both use the same commands.
-//! They have separate handlers only because their released request and response types differ.
+//! `/cluster/settings`: reads and changes the settings of a cluster or a standalone node.
 
 use super::confirmation::ConfirmationConfig;
 use super::effect::{self, RetentionOverview, describe_standalone_retention, join_sentences};
@@ -22,8 +21,7 @@ use common_model::time::UnixNanos;
 use common_server::api::admin::AdminErrorResponse;
 use common_server::api::settings::{
     ClusterSettingsDryRun, ClusterSettingsInfo, ClusterSettingsOutcome, ClusterSettingsRequest,
-    ClusterSettingsResponse, PendingChangeInfo, StandaloneSettingsDryRun, StandaloneSettingsOutcome,
-    StandaloneSettingsRequest, StandaloneSettingsResponse, TrashAction,
+    ClusterSettingsResponse, PendingChangeInfo, TrashAction,
 };
 use common_server::audit::AuditContext;
 use common_server::http::count_requests;
@@ -43,6 +41,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 enum InvalidSettings {
     #[error("specify one of {0}")]
     NotExactlyOne(&'static str),
+    #[error("replication_factor, transfer_rate and today apply only to a cluster, and this is a vtsingle")]
+    NeedsCluster,
     #[error("a replication factor of {0} is more than {MAX_REPLICATION_FACTOR}")]
     TooManyReplicas(u8),
     /// Holds the parser's message.
@@ -74,10 +74,6 @@ enum InvalidSettings {
 #[derive(OpenApi)]
 #[openapi(paths(get_settings, change_settings))]
 pub(super) struct SettingsApiDoc;
-
-#[derive(OpenApi)]
-#[openapi(paths(get_standalone_settings, change_standalone_settings))]
-pub(super) struct StandaloneSettingsApiDoc;
 
 /// The settings API of a storage node or a standalone node.
 #[derive(Clone)]
@@ -112,13 +108,8 @@ impl SettingsApi {
 
     /// Returns the route for `/cluster/settings`.
     pub fn router(&self) -> Router {
-        let handlers = if self.is_standalone() {
-            get(get_standalone_settings).post(change_standalone_settings)
-        } else {
-            get(get_settings).post(change_settings)
-        };
         Router::new()
-            .route("/cluster/settings", handlers)
+            .route("/cluster/settings", get(get_settings).post(change_settings))
             .layer(from_fn(count_requests))
             .with_state(self.clone())
     }
@@ -150,26 +141,12 @@ impl SettingsApi {
         items
     }
 
-    fn cluster_settings(&self, state: &ClusterState, totals: Option<&ClusterSpanTotals>) -> ClusterSettingsResponse {
-        ClusterSettingsResponse {
-            settings: settings_info(state),
-            waiting: self.pending_changes(state, totals),
-            bin: trash::describe_cluster_trash(state, &self.engine),
-        }
-    }
-
-    pub(super) fn standalone_settings(&self) -> StandaloneSettingsResponse {
-        let engine = &self.engine;
-        let state = engine.standalone_state();
-        let mut trash = trash::describe_standalone_trash(&state, engine);
+    pub(super) fn settings(&self, state: &ClusterState, totals: Option<&ClusterSpanTotals>) -> ClusterSettingsResponse {
+        let mut trash = trash::describe_trash(state, &self.engine);
         trash.iter_mut().for_each(|batch| batch.undo.push_str(&self.addr_flag));
-        StandaloneSettingsResponse {
-            retention_seconds: state.settings.retention_seconds,
-            trash_period_seconds: engine.trash_period().as_duration().as_secs(),
-            today: state.today.map(|day| day.to_string()),
-            kept_from: state.kept_from().to_string(),
-            read_only: lifecycle_report::read_only_status(&state.downsampling, state.today),
-            waiting: self.pending_changes(&state, None),
+        ClusterSettingsResponse {
+            settings: settings_info(state, &self.engine),
+            waiting: self.pending_changes(state, totals),
             bin: trash,
         }
     }
@@ -199,21 +176,16 @@ impl SettingsApi {
         audit.add_detail("effect", &effect);
         if request.dry_run {
             audit.mark_read_only();
-            return if let Some(next) = &next {
-                let settings = settings_info(next);
-                json_response(StatusCode::OK, ClusterSettingsDryRun { settings, effect })
-            } else {
-                let settings = self.standalone_settings();
-                json_response(StatusCode::OK, StandaloneSettingsDryRun { settings, effect })
-            };
+            let settings = self.settings(next.as_ref().unwrap_or(&state), totals.as_ref());
+            return json_response(StatusCode::OK, ClusterSettingsDryRun { settings, effect });
         }
         if state.is_standalone() {
             // In a cluster, each node logs the change when it applies it.
             tracing::warn!("an operator is changing the settings. {effect}");
         }
         match (self.execute(command).await, next) {
-            (Ok(()), Some(next)) => json_response(StatusCode::OK, self.cluster_settings(&next, None)),
-            (Ok(()), None) => json_response(StatusCode::OK, self.standalone_settings()),
+            (Ok(()), Some(next)) => json_response(StatusCode::OK, self.settings(&next, None)),
+            (Ok(()), None) => json_response(StatusCode::OK, self.settings(&self.engine.standalone_state(), None)),
             (Err(MetadataError::Propose(ProposeError::Rejected(error))), Some(_)) => {
                 error_response(StatusCode::BAD_REQUEST, error)
             }
@@ -238,21 +210,24 @@ impl SettingsApi {
     }
 }
 
-pub(super) fn settings_info(state: &ClusterState) -> ClusterSettingsInfo {
-    let settings = &state.settings;
+pub(super) fn settings_info(state: &ClusterState, engine: &Engine) -> ClusterSettingsInfo {
+    let (trash_period, cluster) = if state.is_standalone() {
+        (Some(engine.trash_period().as_duration()), None)
+    } else {
+        let trash_period = state.trash_period(Duration::ZERO).confirmed();
+        (trash_period, Some(lifecycle_report::cluster_only_settings(state)))
+    };
     ClusterSettingsInfo {
-        replication_factor: settings.replication_factor,
-        slots: settings.slots,
-        retention_seconds: settings.retention_seconds,
+        retention_seconds: state.settings.retention_seconds,
+        trash_period_seconds: trash_period.map(|period| period.as_secs()),
         today: state.today.map(|day| day.to_string()),
         kept_from: state.kept_from().to_string(),
-        transfer_rate: transfer_rate::format(state.transfers.bytes_per_second),
-        lifecycle: lifecycle_report::effective_values(state),
         read_only: lifecycle_report::read_only_status(&state.downsampling, state.today),
+        cluster,
     }
 }
 
-/// Returns the settings of the cluster.
+/// Returns the settings.
 #[utoipa::path(
     get,
     path = "/cluster/settings",
@@ -268,29 +243,15 @@ async fn get_settings(State(api): State<SettingsApi>) -> Response {
         Ok(state) => state,
         Err(error) => return error_response(StatusCode::SERVICE_UNAVAILABLE, error),
     };
-    let totals = if state.pending_changes().is_empty() {
+    let totals = if state.is_standalone() || state.pending_changes().is_empty() {
         None
     } else {
         api.collect_span_totals(&state).await
     };
-    json_response(StatusCode::OK, api.cluster_settings(&state, totals.as_ref()))
+    json_response(StatusCode::OK, api.settings(&state, totals.as_ref()))
 }
 
-/// Returns the settings of this standalone node.
-#[utoipa::path(
-    get,
-    path = "/cluster/settings",
-    operation_id = "get_settings",
-    tag = "settings",
-    responses(
-        (status = 200, description = "The settings", body = StandaloneSettingsResponse),
-    )
-)]
-async fn get_standalone_settings(State(api): State<SettingsApi>) -> Response {
-    json_response(StatusCode::OK, api.standalone_settings())
-}
-
-/// Changes one setting of the cluster, or confirms a pending change.
+/// Changes one setting, or confirms a pending change.
 #[utoipa::path(
     post,
     path = "/cluster/settings",
@@ -311,40 +272,6 @@ async fn change_settings(
     match request {
         Ok(Json(request)) => api.change(request, audit).await,
         Err(error) => error_response(StatusCode::BAD_REQUEST, error.body_text()),
-    }
-}
-
-/// Changes one setting of this standalone node, or confirms a pending change.
-#[utoipa::path(
-    post,
-    path = "/cluster/settings",
-    operation_id = "change_settings",
-    tag = "settings",
-    request_body = StandaloneSettingsRequest,
-    responses(
-        (
-            status = 200,
-            description = "The change was applied, or the dry run succeeded",
-            body = StandaloneSettingsOutcome
-        ),
-        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
-        (status = 503, description = "The storage engine could not apply the change", body = AdminErrorResponse),
-    )
-)]
-async fn change_standalone_settings(
-    State(api): State<SettingsApi>,
-    audit: AuditContext,
-    request: Result<Json<StandaloneSettingsRequest>, JsonRejection>,
-) -> Response {
-    match request {
-        Ok(Json(request)) => api.change(request.into(), audit).await,
-        Err(error) => {
-            let message = format!(
-                "{}. vtsingle has no other settings: the others apply only to a cluster",
-                error.body_text()
-            );
-            error_response(StatusCode::BAD_REQUEST, message)
-        }
     }
 }
 
@@ -388,6 +315,11 @@ fn to_command(
     current: &ClusterState,
     clock_day: Date,
 ) -> Result<ClusterCommand, InvalidSettings> {
+    let needs_cluster =
+        request.replication_factor.is_some() || request.transfer_rate.is_some() || request.today.is_some();
+    if needs_cluster && current.is_standalone() {
+        return Err(InvalidSettings::NeedsCluster);
+    }
     let mut commands = [
         request
             .replication_factor
@@ -435,7 +367,6 @@ fn replication_factor_command(copies: u8, current: &ClusterState) -> Result<Clus
     if copies > MAX_REPLICATION_FACTOR {
         return Err(InvalidSettings::TooManyReplicas(copies));
     }
-    // Use a command that nodes of the first release also support.
     Ok(ClusterCommand::SetSettings(ClusterSettings {
         replication_factor: copies,
         ..current.settings.clone()

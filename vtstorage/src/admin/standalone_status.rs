@@ -57,7 +57,7 @@ pub fn standalone_status_router(settings: SettingsApi, metrics: MetricsRegistry,
 async fn overview(State(api): State<StandaloneStatusApi>) -> Response {
     let engine = &api.settings.engine;
     let stats = engine.summary();
-    let settings = api.settings.standalone_settings();
+    let settings = api.settings.settings(&engine.standalone_state(), None);
     let failing_jobs = job::failing_jobs(&api.metrics.render());
     let reasons = describe_faults(
         engine.unresponsive_disk(),

@@ -9,8 +9,11 @@ use common_plan::query::scalar::format_rfc3339;
 use common_server::api::settings::TrashBatchInfo;
 use vtstorage_engine::store::Engine;
 
-/// Describes the trash of a cluster, with the span and byte counts of this node.
-pub(super) fn describe_cluster_trash(state: &ClusterState, engine: &Engine) -> Vec<TrashBatchInfo> {
+/// Describes the trash, with the span and byte counts of this node.
+pub(super) fn describe_trash(state: &ClusterState, engine: &Engine) -> Vec<TrashBatchInfo> {
+    if state.is_standalone() {
+        return describe_batches(&state.trash, engine.now().earliest.day(), engine);
+    }
     // A cluster keeps one day more than its configured retention.
     let yesterday = state.today.unwrap_or(state.oldest_day).saturating_sub(1);
     let mut trash = state.trash.clone();
@@ -24,11 +27,6 @@ pub(super) fn describe_cluster_trash(state: &ClusterState, engine: &Engine) -> V
         ));
     }
     describe_batches(&trash, yesterday, engine)
-}
-
-/// Describes the trash of a standalone store.
-pub(super) fn describe_standalone_trash(state: &ClusterState, engine: &Engine) -> Vec<TrashBatchInfo> {
-    describe_batches(&state.trash, engine.now().earliest.day(), engine)
 }
 
 /// Describes each trash batch. A retention of n days includes the n-th day before `reference_day`.

@@ -68,7 +68,7 @@ pub struct InSyncResponse {
 }
 
 /// An overview of the cluster, as one storage node sees it.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, ToSchema)]
 pub struct ClusterStatusResponse {
     /// The cluster id.
     pub cluster: String,

@@ -1,11 +1,11 @@
 //! The response of `/cluster/status` on a standalone node.
 
-use super::settings::StandaloneSettingsResponse;
-use serde::{Deserialize, Serialize};
+use super::settings::ClusterSettingsResponse;
+use serde::Serialize;
 use utoipa::ToSchema;
 
 /// An overview of a standalone node.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, ToSchema)]
 pub struct StandaloneStatusResponse {
     /// True if `reasons` is empty.
     pub healthy: bool,
@@ -24,11 +24,11 @@ pub struct StandaloneStatusResponse {
     pub commit: String,
     pub disk: StandaloneDiskInfo,
     #[serde(flatten)]
-    pub settings: StandaloneSettingsResponse,
+    pub settings: ClusterSettingsResponse,
 }
 
 /// The disk that holds the data directory.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, ToSchema)]
 pub struct StandaloneDiskInfo {
     pub total_bytes: u64,
     pub free_bytes: u64,

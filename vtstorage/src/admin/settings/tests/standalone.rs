@@ -16,8 +16,7 @@ fn settings_api(engine: &Arc<Engine>) -> SettingsApi {
 
 async fn post_settings(engine: &Arc<Engine>, body: &str) -> (StatusCode, Value) {
     let change = serde_json::from_str(body).unwrap();
-    let response =
-        change_standalone_settings(State(settings_api(engine)), AuditContext::default(), Ok(Json(change))).await;
+    let response = change_settings(State(settings_api(engine)), AuditContext::default(), Ok(Json(change))).await;
     let status = response.status();
     let bytes = axum::body::to_bytes(response.into_body(), 1 << 20).await.unwrap();
     (status, serde_json::from_slice(&bytes).unwrap())
@@ -36,7 +35,7 @@ async fn shorter_retention_flag_is_pending_until_confirmed() {
     engine.force_flush().await.unwrap();
     drop(engine);
     let engine = open("--retentionPeriod=3d");
-    let pending = settings_api(&engine).standalone_settings().waiting;
+    let pending = settings_api(&engine).settings(&engine.standalone_state(), None).waiting;
     assert_eq!(pending.len(), 1);
     assert_eq!(
         pending[0].accept,
@@ -84,6 +83,9 @@ async fn invalid_and_cluster_only_settings_are_rejected() {
     let engine = Engine::open_with_environment(config(dir.path(), &[]), environment()).unwrap();
     for wrong in [
         "{}",
+        r#"{"replication_factor":2}"#,
+        r#"{"transfer_rate":"unlimited"}"#,
+        r#"{"today":"2020-01-01"}"#,
         r#"{"retention":"5h"}"#,
         r#"{"kept_from":"2100-01-01"}"#,
         r#"{"max_disk_usage_percent":90}"#,
@@ -92,5 +94,7 @@ async fn invalid_and_cluster_only_settings_are_rejected() {
         let (status, response) = post_settings(&engine, wrong).await;
         assert_eq!(status, StatusCode::BAD_REQUEST, "{wrong}: {response}");
     }
-    assert!(serde_json::from_str::<StandaloneSettingsRequest>(r#"{"replication_factor":2}"#).is_err());
+    // vtctl recognizes a standalone node by the absence of this field.
+    let (_, response) = post_settings(&engine, r#"{"retention":"30d"}"#).await;
+    assert!(response["retention_seconds"].is_u64() && response.get("replication_factor").is_none());
 }
