@@ -303,7 +303,7 @@ async fn run_command(client: &NodeHttpClient, arguments: &CliArguments, out: &mu
             attribute,
             key_file,
         }) => {
-            let input = io::read_to_string(io::stdin())?;
+            let input = common_model::text::read_stdin()?;
             let text = mask::mask_text(&rules, &attribute, key_file.as_deref(), &input)?;
             return Ok(writeln!(out, "{text}")?);
         }
@@ -317,7 +317,7 @@ async fn run_command(client: &NodeHttpClient, arguments: &CliArguments, out: &mu
             serde_json::json!({ "token": token }).to_string()
         }
         CliRequest::Post(path) => {
-            let text = requests::post(client, addrs, &path, &io::read_to_string(io::stdin())?).await?;
+            let text = requests::post(client, addrs, &path, &common_model::text::read_stdin()?).await?;
             return Ok(writeln!(out, "{}", text.trim_end())?);
         }
         CliRequest::Admin(AdminPost {

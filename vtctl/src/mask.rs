@@ -141,7 +141,7 @@ pub(crate) fn mask_text(
     input: &str,
 ) -> Result<String, MaskTrialError> {
     let rules = MaskRules::read(rules, key.map(MaskHashKey::read).transpose()?)?;
-    let text = input.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
+    let text = input.trim_end_matches(['\r', '\n']);
     rules.mask_attribute(attribute, text).ok_or(MaskTrialError::Dropped)
 }
 

@@ -5,7 +5,7 @@ use common_base::config::Period;
 use common_base::error_code::ErrorCode;
 use common_server::reverse_proxy::BODY_LIMIT_ADVICE;
 use hyper::Method;
-use std::fmt::Write as _;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use std::time::Duration;
 
 /// Timeout of requests that a node serves from memory or commits through Raft.
@@ -240,14 +240,7 @@ pub(crate) async fn send_for_reply(
 
 /// Percent-encodes the value of a URL parameter.
 pub(crate) fn percent_encode(text: &str) -> String {
-    text.bytes().fold(String::new(), |mut out, byte| {
-        let _ = if byte.is_ascii_alphanumeric() {
-            write!(out, "{}", char::from(byte))
-        } else {
-            write!(out, "%{byte:02X}")
-        };
-        out
-    })
+    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }
 
 /// Extracts the error message from a JSON response. Falls back to the whole body.

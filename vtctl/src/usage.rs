@@ -4,6 +4,7 @@ use super::connection::NodeHttpClient;
 use super::requests::{self, NodeRequestError, percent_encode};
 use super::table::render_rows;
 use super::tenant::TenantRef;
+use byte_unit::{Byte, UnitType};
 use clap::Args;
 use common_model::date::Date;
 use common_server::api::usage::{DiskUsageSummary, UsageFigures, UsageResponse, UsageRowKey};
@@ -176,11 +177,7 @@ pub(crate) fn format_table(rows: &[Vec<String>]) -> String {
 
 /// Formats a size in the decimal units that prices use: a GB is 10⁹ bytes.
 pub(crate) fn format_size(bytes: u64) -> String {
-    let units = [("TB", 1e12), ("GB", 1e9), ("MB", 1e6), ("kB", 1e3)];
-    match units.into_iter().find(|(_, unit)| bytes as f64 >= *unit) {
-        Some((name, unit)) => format!("{:.1}{name}", bytes as f64 / unit),
-        None => format!("{bytes}B"),
-    }
+    format!("{:-.1}", Byte::from_u64(bytes).get_appropriate_unit(UnitType::Decimal))
 }
 
 pub(crate) fn format_money(amount: f64) -> String {
@@ -209,7 +206,7 @@ a�[2J (of events)  3.0GB  75.0%   0.30
 total              4.0GB  100.0%  0.40
 
 from               key                bytes
-1970-01-02T00:00Z  a�[2J (of events)  1.5kB
+1970-01-02T00:00Z  a�[2J (of events)  1.5KB
 ";
         assert_eq!(render(&serde_json::from_str(response).unwrap()), expected);
     }

@@ -1,6 +1,7 @@
 //! Infrastructure that every binary needs, and that knows nothing about requests or clusters: flags and configuration
-//! files, logs and metrics, name resolution, TLS, retries, and the resource limits of the process.
+//! files, logs and metrics, name resolution, TLS, retries, atomic files, and the resource limits of the process.
 
+pub mod atomic_file;
 pub mod backoff;
 pub mod config;
 pub mod dns;

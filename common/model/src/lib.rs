@@ -1,4 +1,4 @@
-//! The data model that all roles share, and its OTLP encoding. No I/O, except that [`text::read`] reads a file.
+//! The data model that all roles share, and its OTLP encoding. No I/O, except that [`text`] reads files and pipes.
 //!
 //! | Module | Contents |
 //! |---|---|

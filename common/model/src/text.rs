@@ -1,42 +1,22 @@
-//! Decodes text as editors and tools save and send it: in UTF-8 or, on Windows, UTF-16, with or without a byte order
-//! mark.
+//! Decodes the files and pipes that an operator provides, and explains syntax errors in them.
 
 use std::borrow::Cow;
-use std::io;
+use std::io::{self, Read as _};
 use std::path::Path;
 
-/// The bytes are not text in a supported encoding.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("line {line} is not valid UTF-8: save the file as UTF-8")]
-pub struct TextEncodingError {
-    line: usize,
-}
-
-/// Decodes the contents of a text file.
+/// Decodes UTF-8, or the encoding that a byte order mark announces. Windows tools write such marks.
 ///
 /// # Errors
-/// Fails if the bytes are neither valid UTF-8 nor recognizable as UTF-16.
-pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, TextEncodingError> {
-    let decode_utf16 = |text: &[u8], from_bytes: fn([u8; 2]) -> u16| {
-        let (pairs, _) = text.as_chunks::<2>();
-        let units: Vec<u16> = pairs.iter().map(|pair| from_bytes(*pair)).collect();
-        Cow::Owned(String::from_utf16_lossy(&units))
-    };
-    match bytes {
-        [0xff, 0xfe, text @ ..] => Ok(decode_utf16(text, u16::from_le_bytes)),
-        [0xfe, 0xff, text @ ..] => Ok(decode_utf16(text, u16::from_be_bytes)),
-        // Without a byte order mark, UTF-16 is recognized by an ASCII first character, which JSON and TOML start with.
-        [1..=0x7f, 0, ..] => Ok(decode_utf16(bytes, u16::from_le_bytes)),
-        [0, 1..=0x7f, ..] => Ok(decode_utf16(bytes, u16::from_be_bytes)),
-        [0xef, 0xbb, 0xbf, text @ ..] | text => match std::str::from_utf8(text) {
-            Ok(text) => Ok(Cow::Borrowed(text)),
-            Err(error) => {
-                let before = text.get(..error.valid_up_to()).unwrap_or_default();
-                let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
-                Err(TextEncodingError { line })
-            }
-        },
+/// Fails if the bytes are not text. That includes NUL characters, of which UTF-16 without a mark is full.
+pub fn decode(bytes: &[u8]) -> io::Result<Cow<'_, str>> {
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+    if !is_malformed && !text.contains('\0') {
+        return Ok(text);
     }
+    let is_valid = |line: &&str| !line.contains([char::REPLACEMENT_CHARACTER, '\0']);
+    let line = 1 + text.lines().take_while(is_valid).count();
+    let message = format!("line {line} is not valid UTF-8: save the file as UTF-8");
+    Err(io::Error::new(io::ErrorKind::InvalidData, message))
 }
 
 /// Reads and decodes a text file.
@@ -44,9 +24,17 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, TextEncodingError> {
 /// # Errors
 /// Fails if the file cannot be read or is not text.
 pub fn read(path: &Path) -> io::Result<String> {
-    let bytes = std::fs::read(path)?;
-    let text = decode(&bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-    Ok(text.into_owned())
+    Ok(decode(&std::fs::read(path)?)?.into_owned())
+}
+
+/// Reads and decodes all of standard input.
+///
+/// # Errors
+/// Fails if the input cannot be read or is not text.
+pub fn read_stdin() -> io::Result<String> {
+    let mut bytes = Vec::new();
+    io::stdin().read_to_end(&mut bytes)?;
+    Ok(decode(&bytes)?.into_owned())
 }
 
 /// Formats a TOML parser error for `text`, including the offending line.
@@ -117,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn encoding_is_detected_with_and_without_a_byte_order_mark() {
+    fn byte_order_mark_selects_the_encoding() {
         let utf16 =
             |text: &str, to_bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(to_bytes).collect::<Vec<_>>();
         for text in ["", "a = 1\r\n", "größe = \"😀\""] {
@@ -131,9 +119,9 @@ mod tests {
                 assert_eq!(decode(&bytes).unwrap(), text, "{bytes:?}");
             }
         }
-        let without_bom = "{\"größe\": \"😀\"}";
+        let without_bom = "secret\n";
         for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
-            assert_eq!(decode(&utf16(without_bom, to_bytes)).unwrap(), without_bom);
+            assert!(decode(&utf16(without_bom, to_bytes)).is_err());
         }
         let latin = b"a = 1\n# gr\xf6\xdfe\n";
         let message = decode(latin).unwrap_err().to_string();

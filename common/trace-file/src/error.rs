@@ -2,7 +2,6 @@
 
 use common_model::otlp::json::OtlpJsonError;
 use common_model::otlp::wire::ProtobufError;
-use common_model::text::TextEncodingError;
 use std::fmt;
 use std::io;
 
@@ -116,8 +115,6 @@ pub enum RecordError {
     OtlpJson(#[from] OtlpJsonError),
     #[error("invalid OTLP protobuf: {0}")]
     Protobuf(#[from] ProtobufError),
-    #[error(transparent)]
-    Encoding(#[from] TextEncodingError),
     #[error(transparent)]
     Io(io::Error),
 }

@@ -5,7 +5,7 @@ use crate::frames::{BinaryFraming, FrameSplitter, RESOURCE_SPANS_TAG};
 use crate::lines::{LineSplitter, is_binary, mentions_spans};
 use crate::window::InputWindow;
 use crate::{FileLocation, ParsedSpans, RecordError, TraceFileError, memory};
-use common_model::text;
+use common_model::otlp::json::decode_utf16;
 use std::collections::VecDeque;
 use std::io::{Cursor, Read};
 
@@ -191,7 +191,7 @@ fn convert_utf16(mut input: InputWindow<'_>, max_bytes: usize) -> Result<InputWi
     if utf16.len() > max_bytes {
         return Err(RecordError::TooLarge(max_bytes));
     }
-    let utf8 = text::decode(utf16)?.into_owned();
+    let utf8 = decode_utf16(utf16).unwrap_or_default();
     match input.take_error() {
         Some(error) => Err(error.into()),
         None => Ok(InputWindow::new(Cursor::new(utf8), u64::MAX)),

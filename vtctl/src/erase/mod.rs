@@ -91,8 +91,9 @@ impl<W: Write> EraseCommand<'_, W> {
             EraseAction::Withdraw { number, allow_restore } => self.withdraw(*number, *allow_restore).await,
             EraseAction::Export { number, file } => write_new_file(file, &self.get(&format!("/{number}/list")).await?),
             EraseAction::Reapply { file } => {
-                let text = std::fs::read(file).map_err(|error| EraseCommandError::File(file.clone(), error))?;
-                let list = ErasureList::parse(&text)?;
+                let text =
+                    common_model::text::read(file).map_err(|error| EraseCommandError::File(file.clone(), error))?;
+                let list = ErasureList::parse(text.as_bytes())?;
                 if arguments.tenant.is_none() {
                     self.client.set_tenant(Some(TenantRef::Id(list.tenant())));
                 }
@@ -330,7 +331,7 @@ fn encode_form(selection: &EraseSelection, target: &ErasureTarget) -> Result<Str
         .filter_map(|(name, text)| Some((name, text.as_deref()?)))
     {
         let mut text = match text {
-            "-" => io::read_to_string(io::stdin())?.trim().to_owned(),
+            "-" => common_model::text::read_stdin()?.trim().to_owned(),
             text => text.to_owned(),
         };
         if name == "trace_id" {

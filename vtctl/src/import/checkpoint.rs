@@ -1,10 +1,11 @@
 //! The progress of an import, which can be saved in a file so that the import can resume.
 
+use common_base::atomic_file;
 use common_model::time::UnixNanos;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -131,13 +132,7 @@ impl ImportCheckpoint {
         let Some(path) = &self.path else {
             return Ok(());
         };
-        let write = || {
-            let partial = path.with_added_extension("partial");
-            let mut file = File::create(&partial)?;
-            file.write_all(&serde_json::to_vec(&self.content)?)?;
-            file.sync_all()?;
-            fs::rename(partial, path)
-        };
+        let write = || atomic_file::write(path, &serde_json::to_vec(&self.content)?);
         write().map_err(|error| CheckpointError::Io(path.clone(), error))
     }
 

@@ -6,10 +6,11 @@ use super::oauth::OAuthClient;
 use super::tokens::{self, LoginTokens};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use common_base::atomic_file;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
@@ -112,11 +113,7 @@ impl LoginFile {
 
     /// Replaces the file atomically. The caller holds the lock.
     fn replace(&self, login: &StoredLogin) -> io::Result<()> {
-        let temporary = self.path.with_extension("tmp");
-        let mut file = create_private(&temporary)?;
-        file.write_all(&serde_json::to_vec_pretty(login)?)?;
-        file.sync_all()?;
-        fs::rename(temporary, &self.path)
+        atomic_file::write_private(&self.path, &serde_json::to_vec_pretty(login)?)
     }
 
     /// Creates the directory, and excludes other writers until the returned file is closed.

@@ -1,6 +1,7 @@
 //! Persists adaptive sampling probabilities in a file, so that they survive a restart.
 
 use super::adaptive::SavedProbability;
+use common_base::atomic_file;
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -23,13 +24,8 @@ pub(super) fn read(path: &Path) -> Vec<SavedProbability> {
 
 /// Atomically replaces the saved probabilities.
 pub(super) fn write(path: &Path, saved: &[SavedProbability]) {
-    let mut temp_path = path.as_os_str().to_owned();
-    temp_path.push(".new");
-    let written = serde_json::to_vec(saved).map_err(io::Error::from);
-    let written = written
-        .and_then(|text| fs::write(&temp_path, text))
-        .and_then(|()| fs::rename(&temp_path, path));
-    if let Err(error) = written {
+    let text = serde_json::to_vec(saved).map_err(io::Error::from);
+    if let Err(error) = text.and_then(|text| atomic_file::write(path, &text)) {
         tracing::warn!(path = %path.display(), %error, "cannot save the sampling probabilities");
     }
 }

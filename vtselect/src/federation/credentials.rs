@@ -66,8 +66,6 @@ fn read_secret(path: &Path) -> Result<String, FederationConfigError> {
 }
 
 pub(super) fn read_text(path: &Path) -> Result<String, FederationConfigError> {
-    let unreadable = |reason: String| FederationConfigError::Unreadable(path.to_owned(), reason);
-    let bytes = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
-    let text = common_model::text::decode(&bytes).map_err(|error| unreadable(error.to_string()))?;
-    Ok(text.into_owned())
+    common_model::text::read(path)
+        .map_err(|error| FederationConfigError::Unreadable(path.to_owned(), error.to_string()))
 }

@@ -59,7 +59,7 @@ impl NotifierHeaders {
     pub(super) fn read(&self) -> Result<Vec<(String, String)>, NotifierHeaderError> {
         let mut headers = self.fixed.clone();
         if let Some(path) = &self.token_file {
-            let token = std::fs::read_to_string(path).map_err(NotifierHeaderError::TokenFile)?;
+            let token = common_model::text::read(path).map_err(NotifierHeaderError::TokenFile)?;
             headers.push(bearer_header(&token, "--notifier.bearerTokenFile")?);
         }
         Ok(headers)

@@ -1,6 +1,7 @@
 //! Reports whether the disks have space for a repair, before and during an outage, and what was deleted for space.
 
 use super::replication_report::node_addr;
+use common_base::config::ByteSize;
 use common_cluster::{
     ClusterState, HeartbeatReports, NodeId, RebalanceLimits, SpaceShortfall, forecast_outage, plan_rebalancing,
 };
@@ -74,7 +75,7 @@ pub(super) fn outage_warning(outage: &OutageInfo) -> Option<String> {
             "if {} stays down, its replicas cannot be recreated: the other nodes need up to {} more disk space each \
              (see VtNoSpaceForRepair in docs/runbooks.md)",
             outage.without,
-            format_size(outage.missing_bytes)
+            ByteSize::rounded(outage.missing_bytes)
         )
     })
 }
@@ -89,7 +90,7 @@ pub(super) fn describe_waiting_replacement(
     (outage.missing_bytes > 0).then(|| {
         format!(
             " They need up to {} more disk space each, and take over only its new spans until they have that.",
-            format_size(outage.missing_bytes)
+            ByteSize::rounded(outage.missing_bytes)
         )
     })
 }
@@ -109,8 +110,8 @@ pub(super) fn shortfall_warnings(
              the nodes that are down, enlarge its disk, add a storage node, or give up the oldest days with `vtctl \
              settings retention=…` (see VtTransferWaitsForSpace in docs/runbooks.md)",
             node_addr(state, node),
-            format_size(shortfall.needed_bytes),
-            format_size(shortfall.available_bytes),
+            ByteSize::rounded(shortfall.needed_bytes),
+            ByteSize::rounded(shortfall.available_bytes),
             time.unwrap_or_default(),
         )
     };
@@ -134,14 +135,6 @@ pub(super) fn early_deletion_warning(state: &ClusterState) -> Option<String> {
              --retention.maxDisk… limit: add disk space, or shorten the retention"
         )
     })
-}
-
-fn format_size(bytes: u64) -> String {
-    if bytes >= 10 << 30 {
-        format!("{} GiB", bytes.div_ceil(1 << 30))
-    } else {
-        format!("{} MiB", bytes.div_ceil(1 << 20))
-    }
 }
 
 pub(super) fn describe_gauges() {

@@ -1,6 +1,7 @@
 //! The record of the backup or snapshot from which a node's data was restored.
 
 use super::{DATA_DIR, NO_RESTORE_FILE};
+use common_base::atomic_file;
 use common_cluster::ErasureId;
 use common_model::date::Date;
 use common_model::time::UnixNanos;
@@ -8,8 +9,8 @@ use common_plan::query::scalar::format_rfc3339_seconds;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::path::Path;
 
 /// It is inside the span store's directory, so that it appears and disappears with the data. Snapshots do not copy it.
@@ -102,12 +103,6 @@ impl RestoreRecord {
 
     /// Replaces the record atomically and durably.
     pub(crate) fn write(&self, path: &Path) -> io::Result<()> {
-        let directory = path.join(DATA_DIR);
-        let temporary = directory.join(RECORD_FILE).with_extension("new");
-        let mut file = File::create(&temporary)?;
-        file.write_all(&serde_json::to_vec(self)?)?;
-        file.sync_all()?;
-        fs::rename(temporary, directory.join(RECORD_FILE))?;
-        File::open(directory)?.sync_all()
+        atomic_file::write(&path.join(DATA_DIR).join(RECORD_FILE), &serde_json::to_vec(self)?)
     }
 }

@@ -1,23 +1,11 @@
 //! A human-readable size in bytes: `64MiB`, `10MB`, `1.5GiB`, `4096`.
 
+use byte_unit::{Byte, Unit, UnitType};
 use std::fmt;
 use std::str::FromStr;
 
-/// Units in descending order. A size is printed with the first unit that divides it.
-const UNITS: [(&str, u64); 9] = [
-    ("TiB", 1 << 40),
-    ("TB", 1_000_000_000_000),
-    ("GiB", 1 << 30),
-    ("GB", 1_000_000_000),
-    ("MiB", 1 << 20),
-    ("MB", 1_000_000),
-    ("KiB", 1 << 10),
-    ("KB", 1_000),
-    ("B", 1),
-];
-
-/// A size in bytes. Parsed from a number (decimals allowed) with an optional, case-insensitive unit: `B`, `KB`, `MB`,
-/// `GB`, `TB` (powers of 1000) or `KiB`, `MiB`, `GiB`, `TiB` (powers of 1024). A number without a unit means bytes.
+/// A size in bytes. Parsed from a number (decimals allowed) with an optional, case-insensitive unit, such as `KB`, `MB`
+/// (powers of 1000), `KiB` or `MiB` (powers of 1024). A number without a unit means bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, serde::Serialize, serde::Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct ByteSize(u64);
@@ -55,6 +43,11 @@ impl ByteSize {
     pub fn as_usize(self) -> usize {
         usize::try_from(self.0).unwrap_or(usize::MAX)
     }
+
+    /// Formats a measured size with one decimal place, in powers of 1024.
+    pub fn rounded(bytes: u64) -> String {
+        format!("{:-.1}", Byte::from_u64(bytes).get_appropriate_unit(UnitType::Binary))
+    }
 }
 
 impl FromStr for ByteSize {
@@ -72,11 +65,8 @@ fn parse(text: &str) -> Option<u64> {
         .find(|c: char| !c.is_ascii_digit() && c != '.')
         .unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
-    let unit = unit.trim_start();
-    let factor = match unit {
-        "" => 1,
-        _ => UNITS.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit))?.1,
-    };
+    let factor = Byte::from_u64_with_unit(1, Unit::parse_str(unit, true, true).ok()?)?.as_u64();
+    // `Byte::parse_str` rounds up instead, so a flag such as 1.2TiB would differ from the setting that it has stored.
     match number.split_once('.') {
         None => number.parse::<u64>().ok()?.checked_mul(factor),
         // The unit was forgotten, or a share was meant.
@@ -92,12 +82,9 @@ fn parse(text: &str) -> Option<u64> {
 impl fmt::Display for ByteSize {
     /// Uses the largest unit that divides the size, so that the output parses back to the same value.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match UNITS
-            .iter()
-            .find(|(_, factor)| self.0 >= *factor && self.0.is_multiple_of(*factor))
-        {
-            Some((_, 1)) | None => write!(f, "{}", self.0),
-            Some((unit, factor)) => write!(f, "{}{unit}", self.0 / factor),
+        match Byte::from_u64(self.0).get_exact_unit(false) {
+            (bytes, Unit::B) => write!(f, "{bytes}"),
+            (number, unit) => write!(f, "{number}{unit}"),
         }
     }
 }
@@ -132,6 +119,8 @@ mod tests {
             ("1 GB", 1_000_000_000),
             ("1gib", 1 << 30),
             ("1.5KiB", 1536),
+            ("1.1KiB", 1126),
+            ("10Gi", 10 << 30),
             ("2TB", 2_000_000_000_000),
         ] {
             assert_eq!(text.parse::<ByteSize>().unwrap().bytes(), bytes, "{text}");
@@ -164,6 +153,7 @@ mod tests {
         assert_eq!(ByteSize::new(10_000_000).to_string(), "10MB");
         assert_eq!(ByteSize::new(1001).to_string(), "1001");
         assert_eq!(ByteSize::default().to_string(), "0");
+        assert_eq!([7, 3 << 29].map(ByteSize::rounded), ["7B", "1.5GiB"]);
     }
 
     proptest! {

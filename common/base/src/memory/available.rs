@@ -1,5 +1,7 @@
 //! Determines how much memory the process may use: the machine's memory, or a lower cgroup limit, as in containers.
 
+use procfs::process::Process;
+use procfs::{FromRead as _, ProcessCGroup, ProcessCGroups};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -10,40 +12,40 @@ pub(super) fn available_memory() -> Option<u64> {
 
 /// Returns the resident memory of the process, without mapped files, which the kernel can reclaim.
 pub(super) fn resident_memory() -> Option<u64> {
-    read_proc_bytes(Path::new("/proc/self/status"), "RssAnon:")
+    Process::myself().ok()?.status().ok()?.rssanon?.checked_mul(1_024)
 }
 
 fn read_memory_limit(root: &Path) -> Option<u64> {
-    let machine = read_proc_bytes(&root.join("proc/meminfo"), "MemTotal:");
-    let cgroups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
-    let limits = cgroups.lines().filter_map(|line| cgroup_limit(root, line));
-    limits.chain(machine).min()
+    let cgroups = ProcessCGroups::from_file(root.join("proc/self/cgroup"));
+    let limits = cgroups.iter().flatten().filter_map(|cgroup| cgroup_limit(root, cgroup));
+    limits.chain(machine_memory(root)).min()
 }
 
-/// Reads a line such as `MemTotal: 1024 kB`, and returns its value in bytes.
-fn read_proc_bytes(file: &Path, name: &str) -> Option<u64> {
-    let text = fs::read_to_string(file).ok()?;
-    let size = text.lines().find_map(|line| line.strip_prefix(name))?;
+/// `procfs::Meminfo` fails unless a dozen other fields exist, which an emulated `/proc` need not have.
+fn machine_memory(root: &Path) -> Option<u64> {
+    let text = fs::read_to_string(root.join("proc/meminfo")).ok()?;
+    let size = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
     let kib: u64 = size.trim().strip_suffix("kB")?.trim().parse().ok()?;
     kib.checked_mul(1_024)
 }
 
-/// Returns the limit of the cgroup named by a line such as `0::/a/b` (cgroup v2) or `4:memory:/a/b` (cgroup v1).
-fn cgroup_limit(root: &Path, line: &str) -> Option<u64> {
-    let mut fields = line.splitn(3, ':').skip(1);
-    let controllers = fields.next()?;
-    let path = fields.next()?;
-    let (top, files): (_, &[&str]) = match controllers {
+/// Returns the limit of a cgroup v2, which names no controllers, or of the memory controller of cgroup v1.
+fn cgroup_limit(root: &Path, cgroup: &ProcessCGroup) -> Option<u64> {
+    let (top, files): (_, &[&str]) = match cgroup.controllers.as_slice() {
         // Above `memory.high`, a process without swap is throttled until it hardly runs.
-        "" => ("sys/fs/cgroup", &["memory.max", "memory.high"]),
-        names if names.split(',').any(|name| name == "memory") => ("sys/fs/cgroup/memory", &["memory.limit_in_bytes"]),
+        [] => ("sys/fs/cgroup", &["memory.max", "memory.high"]),
+        names if names.iter().any(|name| name == "memory") => ("sys/fs/cgroup/memory", &["memory.limit_in_bytes"]),
         _ => return None,
     };
     // A cgroup is also bound by the limits of its ancestors. In a container, the path may be the host's and not exist;
     // the root is then the container's own cgroup.
     let top = root.join(top);
     let mut groups: Vec<PathBuf> = vec![top.clone()];
-    for name in path.split('/').filter(|name| !matches!(*name, "" | "." | "..")) {
+    for name in cgroup
+        .pathname
+        .split('/')
+        .filter(|name| !matches!(*name, "" | "." | ".."))
+    {
         groups.extend(groups.last().map(|parent| parent.join(name)));
     }
     let files = groups

@@ -1,7 +1,6 @@
 //! The metrics of the process: those recorded through the `metrics` crate, and the kernel's process statistics.
 
-use super::help;
-use super::process::ProcessSnapshot;
+use super::{help, process};
 use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder, PrometheusHandle};
 use std::fmt::Write;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -81,7 +80,7 @@ impl MetricsRegistry {
     /// Renders all metrics in the Prometheus text format.
     pub fn render(&self) -> String {
         let mut text = self.handle.render();
-        text.push_str(&ProcessSnapshot::capture().render());
+        process::render(&mut text);
         self.render_app(&mut text);
         text
     }

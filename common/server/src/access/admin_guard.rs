@@ -15,11 +15,12 @@ use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::http::header::{AUTHORIZATION, HeaderMap, HeaderValue, WWW_AUTHENTICATE};
 use axum::response::{IntoResponse as _, Response};
+use common_base::atomic_file;
 use parking_lot::Mutex;
 use rustix::process::geteuid;
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -283,14 +284,7 @@ fn ensure_private_dir(folder: &Path) -> bool {
 
 /// Replaces the file atomically, so that concurrent readers see either the old or the new token.
 pub(super) fn write_token_file(path: &Path, token: &str) -> io::Result<()> {
-    let temp_path = path.with_extension("new");
-    // A file left behind by a crash may belong to another user.
-    let _ = std::fs::remove_file(&temp_path);
-    let mut options = std::fs::OpenOptions::new();
-    let mut file = options.write(true).create_new(true).mode(0o600).open(&temp_path)?;
-    writeln!(file, "{token}")?;
-    file.sync_all()?;
-    std::fs::rename(&temp_path, path)
+    atomic_file::write_private(path, format!("{token}\n").as_bytes())
 }
 
 #[cfg(test)]

@@ -17,7 +17,6 @@ use common_base::reload::HotReloaded;
 use common_base::rpc_status::RequestRejection;
 use ring::hmac::{HMAC_SHA256, Key, sign};
 use ring::rand::{SystemRandom, generate};
-use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
@@ -221,8 +220,7 @@ fn create_if_missing(path: &Path) -> Result<(), QueryTokenError> {
         let random = random.map_err(|_| io::Error::other("the system's random number generator failed"))?;
         write_token_file(path, &format_token(&random.expose()))?;
         tracing::warn!(file = %path.display(), "generated a new query token, because this file did not exist");
-        // Clients are configured with this token, so it must survive a power failure.
-        File::open(std::path::absolute(path)?.with_file_name("."))?.sync_all()
+        Ok(())
     };
     create().map_err(|error| file_error(path, error))
 }

@@ -2,7 +2,8 @@
 
 use super::log::AuditLog;
 use super::output::AuditOutput;
-use super::proxies::IpNetwork;
+use super::proxies::parse_network;
+use ipnet::IpNet;
 use std::io;
 use std::path::PathBuf;
 
@@ -17,7 +18,8 @@ pub struct AuditConfig {
     /// Addresses or networks of trusted proxies in front of this server, such as 10.0.0.0/8. For their requests, the
     /// audit log also records the client address from X-Forwarded-For
     #[arg(long = "audit.trustedProxies", value_delimiter = ',', value_name = "NETWORKS")]
-    pub audit_trusted_proxies: Vec<IpNetwork>,
+    #[arg(value_parser = parse_network)]
+    pub audit_trusted_proxies: Vec<IpNet>,
 }
 
 /// The audit log is enabled but cannot be opened.

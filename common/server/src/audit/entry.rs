@@ -1,7 +1,8 @@
 //! An audit log entry and its JSON format. Fields that the Elastic Common Schema does not define are nested under `vt`.
 
 use axum::http::StatusCode;
-use common_model::time::{NANOS_PER_DAY, UnixNanos};
+use common_model::time::UnixNanos;
+use common_plan::query::scalar::format_iso8601;
 use serde_json::{Map, Value, json};
 use std::net::IpAddr;
 
@@ -143,15 +144,7 @@ fn prune(value: &mut Value) -> bool {
 }
 
 fn timestamp(time: UnixNanos) -> String {
-    let millis = time.0 % NANOS_PER_DAY / 1_000_000;
-    let hour = millis / 3_600_000;
-    let minute = millis / 60_000 % 60;
-    let second = millis / 1_000 % 60;
-    format!(
-        "{}T{hour:02}:{minute:02}:{second:02}.{:03}Z",
-        time.day(),
-        millis % 1_000
-    )
+    format_iso8601(i64::try_from(time.0).unwrap_or(i64::MAX))
 }
 
 #[cfg(test)]

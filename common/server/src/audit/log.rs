@@ -3,12 +3,13 @@
 use super::context::AuditContext;
 use super::entry::{AuditAction, AuditEntry, ProcessIdentity, RequestHead, truncate_field};
 use super::output::AuditOutput;
-use super::proxies::{self, IpNetwork};
+use super::proxies;
 use super::rate_limit::{AuditRateLimiter, RATE_LIMIT_PERIOD};
 use axum::extract::Request;
 use axum::http::header::USER_AGENT;
 use axum::response::Response;
 use common_base::telemetry::LogThrottle;
+use ipnet::IpNet;
 use parking_lot::Mutex;
 use std::io;
 use std::net::IpAddr;
@@ -28,7 +29,7 @@ const WRITE_WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct AuditLog {
     jobs: SyncSender<(AuditJob, oneshot::Sender<()>)>,
     rate_limiter: Arc<Mutex<AuditRateLimiter>>,
-    proxies: Arc<[IpNetwork]>,
+    proxies: Arc<[IpNet]>,
 }
 
 enum AuditJob {
@@ -51,7 +52,7 @@ struct AuditWriter {
 }
 
 impl AuditLog {
-    pub(super) fn start(output: AuditOutput, proxies: Vec<IpNetwork>) -> io::Result<Self> {
+    pub(super) fn start(output: AuditOutput, proxies: Vec<IpNet>) -> io::Result<Self> {
         let (jobs, queue) = sync_channel(QUEUE_CAPACITY);
         let rate_limiter = Arc::<Mutex<AuditRateLimiter>>::default();
         let writer = AuditWriter {

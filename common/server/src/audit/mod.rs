@@ -16,4 +16,3 @@ mod rate_limit;
 pub use config::{AuditConfig, AuditError};
 pub use context::AuditContext;
 pub use log::AuditLog;
-pub use proxies::{IpNetwork, IpNetworkError};

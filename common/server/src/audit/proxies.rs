@@ -2,62 +2,22 @@
 //! trusted proxies count.
 
 use axum::http::HeaderMap;
+use ipnet::IpNet;
 use std::net::{IpAddr, SocketAddr};
-use std::str::FromStr;
 
 const FORWARDED_FOR: &str = "x-forwarded-for";
 
-/// An IP address or a CIDR range: `10.1.2.3`, `10.0.0.0/8`, `fd00::/8`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct IpNetwork {
-    address: IpAddr,
-    prefix: u32,
-}
-
-/// The string is not a valid address or CIDR range.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("expected an address or a network, such as 10.1.2.3 or 10.0.0.0/8, got {0:?}")]
-pub struct IpNetworkError(String);
-
-impl FromStr for IpNetwork {
-    type Err = IpNetworkError;
-
-    fn from_str(text: &str) -> Result<Self, IpNetworkError> {
-        let read = || {
-            let mut parts = text.trim().splitn(2, '/');
-            let address = parts.next()?.parse().ok()?;
-            let (_, width) = bits(address);
-            let prefix = parts.next().map_or(Some(width), |prefix| prefix.parse().ok())?;
-            (prefix <= width).then_some(Self { address, prefix })
-        };
-        read().ok_or_else(|| IpNetworkError(text.to_owned()))
-    }
-}
-
-impl IpNetwork {
-    fn contains(self, address: IpAddr) -> bool {
-        let (network_bits, width) = bits(self.address);
-        let (address_bits, address_width) = bits(address);
-        width == address_width
-            && (network_bits ^ address_bits)
-                .checked_shr(width - self.prefix)
-                .unwrap_or(0)
-                == 0
-    }
-}
-
-/// Returns an address as an integer, and its width in bits.
-fn bits(address: IpAddr) -> (u128, u32) {
-    match address {
-        IpAddr::V4(address) => (address.to_bits().into(), 32),
-        IpAddr::V6(address) => (address.to_bits(), 128),
-    }
+/// Parses an IP address or a CIDR range.
+pub(super) fn parse_network(text: &str) -> Result<IpNet, &'static str> {
+    let text = text.trim();
+    let network = text.parse::<IpAddr>().map(IpNet::from).or_else(|_| text.parse());
+    network.map_err(|_| "expected an address or a network, such as 10.1.2.3 or 10.0.0.0/8")
 }
 
 /// Returns the client address if `peer` is one of `proxies`: the last address in the header that is not a trusted
 /// proxy.
-pub(super) fn client_address(proxies: &[IpNetwork], peer: IpAddr, headers: &HeaderMap) -> Option<IpAddr> {
-    let is_proxy = |address| proxies.iter().any(|network| network.contains(address));
+pub(super) fn client_address(proxies: &[IpNet], peer: IpAddr, headers: &HeaderMap) -> Option<IpAddr> {
+    let is_proxy = |address: IpAddr| proxies.iter().any(|network| network.contains(&address));
     if !is_proxy(peer) {
         return None;
     }
@@ -96,11 +56,13 @@ mod tests {
             ("::/0", "fd00::1", true),
             ("fd00::/8", "fe00::1", false),
         ] {
-            let found = network.parse::<IpNetwork>().unwrap().contains(address.parse().unwrap());
+            let found = parse_network(network)
+                .unwrap()
+                .contains(&address.parse::<IpAddr>().unwrap());
             assert_eq!(found, expected, "{network} {address}");
         }
         for bad in ["", "proxy", "10.0.0.0/33", "10.0.0.0/", "10.0.0.0/8/8", "::/129"] {
-            assert!(bad.parse::<IpNetwork>().is_err(), "{bad}");
+            assert!(parse_network(bad).is_err(), "{bad}");
         }
     }
 

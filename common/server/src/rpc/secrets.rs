@@ -78,8 +78,7 @@ impl SharedSecretSet {
     /// support. A binary file is a single secret. Returns `None` if there is no secret.
     pub(super) fn parse(file: &[u8]) -> Option<Self> {
         let whole_file = SharedSecret::new(file.trim_ascii())?;
-        // Random bytes can start like UTF-16 text.
-        let Some(text) = text::decode(file).ok().filter(|text| !text.contains('\u{fffd}')) else {
+        let Ok(text) = text::decode(file) else {
             return Some(whole_file.into());
         };
         let mut lines = text

@@ -112,19 +112,14 @@ impl LogStreamId {
     /// Parses 48 hexadecimal digits.
     pub fn parse(s: &str) -> Option<Self> {
         let mut id = [0; 24];
-        if s.len() != 2 * id.len() || !s.bytes().all(|b| b.is_ascii_hexdigit()) {
-            return None;
-        }
-        for (i, byte) in id.iter_mut().enumerate() {
-            *byte = u8::from_str_radix(s.get(2 * i..2 * i + 2)?, 16).ok()?;
-        }
+        hex::decode_to_slice(s, &mut id).ok()?;
         Some(Self(id))
     }
 }
 
 impl fmt::Display for LogStreamId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&hex::encode(self.0))
     }
 }
 

@@ -3,6 +3,7 @@
 use common_model::ids::TenantId;
 use common_plan::query::{Column, SpanField};
 use hashbrown::HashMap;
+use prost::encoding::encode_varint;
 use xxhash_rust::xxh64::{Xxh64, xxh64};
 
 use crate::ast::LogStreamId;
@@ -62,10 +63,10 @@ impl StreamLabels<'_> {
     pub fn id(&self, tenant: TenantId) -> LogStreamId {
         let mut labels = Vec::with_capacity(64);
         let count = self.non_empty().count();
-        write_varint(&mut labels, count);
+        encode_varint(count as u64, &mut labels);
         for (label, value) in self.non_empty() {
             for text in [label, value] {
-                write_varint(&mut labels, text.len());
+                encode_varint(text.len() as u64, &mut labels);
                 labels.extend_from_slice(text.as_bytes());
             }
         }
@@ -83,15 +84,6 @@ impl StreamLabels<'_> {
         }
         LogStreamId(id)
     }
-}
-
-/// Writes a length as a varint: seven bits per byte, least significant first.
-fn write_varint(out: &mut Vec<u8>, mut length: usize) {
-    while length >= 0x80 {
-        out.push((length & 0x7f) as u8 | 0x80);
-        length >>= 7;
-    }
-    out.push(length as u8);
 }
 
 /// Caches the `_stream` and `_stream_id` values of each stream.

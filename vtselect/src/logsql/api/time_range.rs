@@ -6,7 +6,8 @@ use axum::response::Response;
 use super::arguments::LogsqlArgs;
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::execute::json_response;
-use vtselect_logsql::value::{LogsqlTimeRange, SECOND, format_rfc3339};
+use common_plan::query::scalar::format_rfc3339_nanos;
+use vtselect_logsql::value::LogsqlTimeRange;
 
 pub(super) async fn query_time_range(request: Request) -> Response {
     respond(request)
@@ -28,10 +29,4 @@ async fn respond(request: Request) -> Result<Response, LogsqlApiError> {
         format_rfc3339_nanos(range.start),
         format_rfc3339_nanos(range.end)
     )))
-}
-
-/// Formats a timestamp as RFC 3339 with nine fractional digits.
-fn format_rfc3339_nanos(nanos: i64) -> String {
-    let whole = format_rfc3339(nanos.saturating_sub(nanos.rem_euclid(SECOND)));
-    format!("{}.{:09}Z", whole.trim_end_matches('Z'), nanos.rem_euclid(SECOND))
 }

@@ -1,10 +1,11 @@
 //! An on-disk FIFO queue of remote write requests.
 
+use common_base::atomic_file;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use tokio::sync::Notify;
 
@@ -55,7 +56,7 @@ impl RemoteWriteQueue {
     pub(super) fn add(&self, end: i64, requests: &[Vec<u8>]) -> io::Result<()> {
         for (index, request) in requests.iter().enumerate() {
             let name = format!("{end:016}-{index:06}.{REQUEST_EXTENSION}");
-            write_atomically(&self.directory.join(&name), request)?;
+            atomic_file::write(&self.directory.join(&name), request)?;
             self.files.lock().insert(name, request.len() as u64);
         }
         self.enforce_size_limit()?;
@@ -134,13 +135,4 @@ impl RemoteWriteQueue {
         let bytes: u64 = self.files.lock().values().sum();
         gauge!("vt_remote_write_queue_bytes").set(bytes as f64);
     }
-}
-
-/// Writes a file atomically: after a crash, it has either its old or its complete new content.
-pub(super) fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let temp_path = path.with_extension("new");
-    let mut file = File::create(&temp_path)?;
-    file.write_all(bytes)?;
-    file.sync_data()?;
-    fs::rename(temp_path, path)
 }

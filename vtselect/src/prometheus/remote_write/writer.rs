@@ -7,7 +7,7 @@ use super::gauges::ActiveGauges;
 use super::lease::RemoteWriteLeaseClient;
 use super::message::{PromExemplar, PromTimeSeries, build_time_series, encode_requests};
 use super::position::WritePosition;
-use super::queue::{RemoteWriteQueue, write_atomically};
+use super::queue::RemoteWriteQueue;
 use super::rules::{RemoteWriteRule, RemoteWriteRules};
 use super::totals::{CounterTotals, TotalsByName, first_interval_start};
 use crate::prometheus::PrometheusApi;
@@ -21,6 +21,7 @@ use crate::prometheus::metric::SpanMetricFamily;
 use crate::prometheus::parser::parse_query;
 use crate::prometheus::program::PromqlProgram;
 use crate::prometheus::session::PromqlSession;
+use common_base::atomic_file;
 use common_base::reload::HotReloaded;
 use common_model::time::UnixNanos;
 use common_plan::contract::{Estimate, QueryCaveats};
@@ -231,7 +232,7 @@ impl RemoteWriteProducer {
     fn persist(&self, end: i64, requests: &[Vec<u8>]) -> io::Result<()> {
         self.queue.add(end, requests)?;
         let position = WritePosition::encode(end).to_string();
-        write_atomically(&self.queue.directory().join(POSITION_FILE), position.as_bytes())
+        atomic_file::write(&self.queue.directory().join(POSITION_FILE), position.as_bytes())
     }
 
     /// Recomputes all counters as of `time`, from the spans since `begin`.

@@ -9,6 +9,7 @@ use common_model::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKi
 use common_model::time::UnixNanos;
 use common_model::value::{AttrValue, Attribute};
 use common_plan::query::AttrLevel;
+use prost::encoding::encode_varint;
 use std::cell::OnceCell;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -232,18 +233,10 @@ fn decode_attribute_list(list: &[u8]) -> Result<Vec<Attribute>, ProtobufError> {
     Ok(attributes)
 }
 
-fn write_varint(mut value: u64, out: &mut Vec<u8>) {
-    while value >= 0x80 {
-        out.push((value & 0x7f) as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
-}
-
 /// Writes a length-delimited field.
 pub(super) fn write_bytes(field: u32, bytes: &[u8], out: &mut Vec<u8>) {
-    write_varint(u64::from(field) << 3 | 2, out);
-    write_varint(bytes.len() as u64, out);
+    encode_varint(u64::from(field) << 3 | 2, out);
+    encode_varint(bytes.len() as u64, out);
     out.extend_from_slice(bytes);
 }
 
@@ -256,7 +249,7 @@ pub(super) fn write_attribute(attr: &AttrView<'_>, out: &mut Vec<u8>) {
         ValueView::Bool(b) => value.extend([2 << 3, u8::from(b)]),
         ValueView::Int(i) => {
             value.push(3 << 3);
-            write_varint(i.cast_unsigned(), &mut value);
+            encode_varint(i.cast_unsigned(), &mut value);
         }
         ValueView::Double(d) => {
             value.push(4 << 3 | 1);

@@ -227,12 +227,8 @@ pub(super) fn literal_recipe(text: &[u8]) -> Vec<u8> {
     recipe.steps
 }
 
-pub(super) fn write_varint(mut number: usize, out: &mut Vec<u8>) {
-    while number >= 0x80 {
-        out.push((number & 0x7f) as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push(number as u8);
+pub(super) fn write_varint(number: usize, out: &mut Vec<u8>) {
+    prost::encoding::encode_varint(number as u64, out);
 }
 
 fn read_varint(bytes: &mut &[u8]) -> Option<usize> {

@@ -6,6 +6,7 @@
 
 use super::ByteList;
 use common_model::invariant::DebugUnwrap;
+use prost::encoding::encode_varint;
 use std::sync::LazyLock;
 use xxhash_rust::xxh3::Xxh3Default;
 
@@ -167,7 +168,7 @@ impl BucketCounts {
                 out.bytes.push(((distance.min(ESCAPE) << 4) | count.min(ESCAPE)) as u8);
                 for number in [distance, count] {
                     if number >= ESCAPE {
-                        write_varint(number, &mut out.bytes);
+                        encode_varint(number, &mut out.bytes);
                     }
                 }
                 previous = bucket;
@@ -177,15 +178,6 @@ impl BucketCounts {
         self.highest = 0;
         out.ends.push(out.bytes.len() as u32);
     }
-}
-
-#[inline]
-fn write_varint(mut number: u64, out: &mut Vec<u8>) {
-    while number >= 0x80 {
-        out.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push(number as u8);
 }
 
 /// Returns `nibble` or the varint that it announces, and the remaining bytes.

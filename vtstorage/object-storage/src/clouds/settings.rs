@@ -150,7 +150,7 @@ pub(super) fn from_secrets(cloud: CloudProvider, folder: &Path) -> Result<Vec<Cl
             ))
         })?;
         let path = entry.path();
-        let value = std::fs::read_to_string(&path).map_err(|error| unreadable(&path, error))?;
+        let value = common_model::text::read(&path).map_err(|error| unreadable(&path, error))?;
         let value = value.trim().to_owned();
         if value.is_empty() {
             return Err(BucketError::Config(format!(
@@ -253,6 +253,7 @@ impl CloudSetting {
     }
 }
 
+/// Reads a file exactly as the client will, so that the checks apply to what it sees.
 fn read(path: &str) -> Option<String> {
     std::fs::read_to_string(path).ok()
 }

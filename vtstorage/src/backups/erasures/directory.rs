@@ -5,15 +5,13 @@ use crate::backups::blocking;
 use crate::backups::error::BackupError;
 use crate::snapshots::RESTORED_ERASURES_DIR;
 use bytes::Bytes;
+use common_base::atomic_file;
 use common_cluster::ErasureRequest;
 use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
-use vtstorage_disk::directory::{create_synced_directory, sync_directory};
-
-/// Not the name of an object, so listings skip it.
-const TEMPORARY_FILE: &str = "unfinished";
+use vtstorage_disk::directory::create_synced_directory;
 
 /// The directory exists only once it has an object.
 pub(super) struct ErasureDirectory(pub(super) PathBuf);
@@ -46,18 +44,13 @@ impl ErasureDirectory {
         decode(&name, &blocking(move || fs::read(path)).await?.into())
     }
 
-    /// Writes an object atomically and durably. There must be only one writer at a time.
+    /// Writes an object atomically and durably.
     pub(super) async fn write(&self, object: &ErasureObject, content: Bytes) -> io::Result<()> {
         let directory = self.0.clone();
         let name = object.file_name();
         blocking(move || {
             create_synced_directory(&directory)?;
-            let temporary = directory.join(TEMPORARY_FILE);
-            let mut file = File::create(&temporary)?;
-            file.write_all(&content)?;
-            file.sync_all()?;
-            fs::rename(temporary, directory.join(name))?;
-            sync_directory(&directory)
+            atomic_file::write(&directory.join(name), &content)
         })
         .await
     }

@@ -149,8 +149,8 @@ impl TenantPolicyEffect<'_> {
         (daily > 0).then(|| {
             format!(
                 "At the recent rate of {} per day, it will grow to {}{quota_note}.",
-                format_size(daily),
-                format_size(projected)
+                ByteSize::rounded(daily),
+                ByteSize::rounded(projected)
             )
         })
     }
@@ -208,16 +208,7 @@ fn format_usage(usage: DailyUsage) -> String {
     match usage.bytes {
         // All these spans are still in the WAL.
         0 => format!("{} {noun}", usage.spans),
-        bytes => format!("{} {noun} in {}", usage.spans, format_size(bytes)),
-    }
-}
-
-/// Formats a size with one decimal place.
-fn format_size(bytes: u64) -> String {
-    let mut units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")].into_iter();
-    match units.find(|(bits, _)| bytes >> bits > 0) {
-        Some((bits, unit)) => format!("{:.1}{unit}", bytes as f64 / (1_u64 << bits) as f64),
-        None => format!("{bytes} bytes"),
+        bytes => format!("{} {noun} in {}", usage.spans, ByteSize::rounded(bytes)),
     }
 }
 

@@ -15,9 +15,10 @@ mod tests;
 
 use super::schema::{LOGS_REQUEST, MessageSchema, REQUEST};
 use super::{IgnoredFields, utf8_repair};
-use crate::text::decode;
 use convert::OtlpJsonConverter;
 use std::fmt;
+
+pub use repair::{decode_utf16, repair_json};
 
 /// The input is not an `ExportTraceServiceRequest`. The message has the position and the reason.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -157,7 +158,7 @@ fn convert(
     result.or_else(|error| {
         // Repairing scans and copies the whole input, so it is only attempted after parsing has failed.
         let repaired = try_reserve(2 * utf8_repair::max_repaired_len(json))
-            .then(|| repair::repair(json))
+            .then(|| repair_json(json))
             .flatten();
         let mut converted = read(&repaired.ok_or(error)?)?;
         if let Some(warning) = invalid_utf8_warning(json) {
@@ -170,14 +171,11 @@ fn convert(
 /// Returns a warning if the input has bytes that cannot be decoded, because nothing in it identifies its code page.
 /// Otherwise returns `None`.
 pub fn invalid_utf8_warning(json: &[u8]) -> Option<String> {
-    let error = std::str::from_utf8(json).err().filter(|_| decode(json).is_err())?;
+    let error = std::str::from_utf8(json)
+        .err()
+        .filter(|_| decode_utf16(json).is_none())?;
     let offset = error.valid_up_to();
     Some(format!(
         "invalid UTF-8 characters, the first at byte {offset}: JSON must be encoded in UTF-8"
     ))
-}
-
-/// Repairs input that is almost valid JSON. Returns `None` if there is nothing to repair.
-pub fn repair_json(json: &[u8]) -> Option<String> {
-    repair::repair(json)
 }

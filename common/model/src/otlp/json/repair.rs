@@ -2,16 +2,23 @@
 //! surrogates (`"\ud83d"`, half of a truncated emoji), escapes that JSON does not define, control characters, and
 //! unquoted NaN.
 
-use crate::text::decode;
-use std::borrow::Cow;
+use encoding_rs::{UTF_16BE, UTF_16LE};
+
+/// Decodes JSON in UTF-16, or returns `None` if it is in another encoding. HTTP clients send no byte order mark, but
+/// JSON starts with an ASCII character (RFC 4627, section 3).
+pub fn decode_utf16(json: &[u8]) -> Option<String> {
+    let encoding = match json {
+        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => UTF_16LE,
+        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => UTF_16BE,
+        _ => return None,
+    };
+    Some(encoding.decode_with_bom_removal(json).0.into_owned())
+}
 
 /// Returns the input as valid JSON, with replacement characters for invalid Unicode. Returns `None` if there is nothing
 /// to repair.
-pub(super) fn repair(json: &[u8]) -> Option<String> {
-    let utf16 = match decode(json) {
-        Ok(Cow::Owned(text)) => Some(text),
-        _ => None,
-    };
+pub fn repair_json(json: &[u8]) -> Option<String> {
+    let utf16 = decode_utf16(json);
     let mut repairer = JsonRepairer {
         text: String::with_capacity(json.len()),
         differs: utf16.is_some(),

@@ -93,7 +93,8 @@ pub(super) fn write(out: &mut MessageWriter, field: &FieldSchema, scalar: JsonSc
         (OtlpFieldType::Text | OtlpFieldType::Texts, JsonScalar::Text(text)) => bytes(out, field, text.as_bytes()),
         (OtlpFieldType::Text | OtlpFieldType::Texts, other) => bytes(out, field, other.to_string().as_bytes()),
         (OtlpFieldType::HexId, JsonScalar::Text(text)) => {
-            let id = hex(text)
+            let id = hex::decode(text)
+                .ok()
                 .or_else(|| parse_lenient_id(text))
                 .ok_or_else(|| type_mismatch(field.kind, scalar))?;
             bytes(out, field, &id);
@@ -219,22 +220,12 @@ fn enum_number(names: &[&str], text: &str) -> Option<usize> {
     names.iter().position(is_match)
 }
 
-fn hex(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16);
-    text.as_bytes()
-        .chunks(2)
-        .map(|pair| match pair {
-            [high, low] => u8::try_from(digit(high)? << 4 | digit(low)?).ok(),
-            _ => None,
-        })
-        .collect()
-}
-
 /// Parses an id in a non-standard form: with surrounding whitespace, with dashes like a UUID, or in base64 as in the
 /// protobuf JSON mapping.
 fn parse_lenient_id(text: &str) -> Option<Vec<u8>> {
     let digits: String = text.trim().chars().filter(|c| *c != '-').collect();
-    hex(&digits).or_else(|| base64(text.trim()).filter(|id| matches!(id.len(), 8 | 16)))
+    let from_base64 = || base64(text.trim()).filter(|id| matches!(id.len(), 8 | 16));
+    hex::decode(&digits).ok().or_else(from_base64)
 }
 
 fn base64(text: &str) -> Option<Vec<u8>> {

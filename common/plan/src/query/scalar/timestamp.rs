@@ -2,6 +2,8 @@
 
 use super::SECOND;
 use common_model::calendar::CalendarDate;
+use common_model::invariant::DebugUnwrap;
+use jiff::Timestamp;
 use std::fmt::Write as _;
 
 /// The range of Unix seconds that fits in an `i64` of nanoseconds with any fraction.
@@ -9,7 +11,7 @@ const REPRESENTABLE_SECONDS: std::ops::Range<i64> = i64::MIN / SECOND..i64::MAX 
 const DATE_TIME_LEN: usize = "2006-01-02T15:04:05".len();
 
 /// Parses `2006-01-02T15:04:05`, an optional fraction of up to nine digits, and then `Z`, `±hh:mm`, `±hhmm` or nothing
-/// (UTC). A space may replace the `T`.
+/// (UTC). A space may replace the `T`. These are the values that LogsQL treats as times: `jiff` accepts more.
 pub fn parse_rfc3339(s: &str) -> Option<i64> {
     let (local, rest) = s.split_at_checked(DATE_TIME_LEN)?;
     let (fraction, offset) = split_zone(rest)?;
@@ -22,12 +24,13 @@ pub fn parse_rfc3339(s: &str) -> Option<i64> {
     seconds.checked_mul(SECOND)?.checked_sub(offset)?.checked_add(fraction)
 }
 
-/// Like [`parse_rfc3339`], for a URL parameter, in which an unencoded `+` in the time zone has become a space.
+/// Parses the ISO 8601 time in a URL parameter. Without an offset, it is in UTC.
 pub fn parse_rfc3339_url_param(s: &str) -> Option<i64> {
-    parse_rfc3339(s).or_else(|| {
-        let (local, zone) = s.rsplit_once(' ')?;
-        parse_rfc3339(&format!("{local}+{zone}"))
-    })
+    let (date, time) = s.split_once(['T', ' '])?;
+    // An unencoded `+` of the offset has become a space.
+    let text = format!("{date}T{}", time.replace(' ', "+"));
+    let time: Timestamp = text.parse().or_else(|_| format!("{text}Z").parse()).ok()?;
+    i64::try_from(time.as_nanosecond()).ok()
 }
 
 /// Parses exactly the format `2006-01-02T15:04:05.000Z`, which round-trips unchanged.
@@ -56,31 +59,22 @@ pub fn format_rfc3339_seconds(ns: i64) -> String {
 
 /// Appends the output of [`format_rfc3339`].
 pub fn write_rfc3339(ns: i64, out: &mut String) {
-    let seconds = ns.div_euclid(SECOND);
-    let fraction = ns.rem_euclid(SECOND);
-    let days = seconds.div_euclid(86_400);
-    let second = seconds.rem_euclid(86_400);
-    let CalendarDate { year, month, day } = CalendarDate::from_days(days);
-    let h = second / 3_600;
-    let m = second / 60 % 60;
-    let s = second % 60;
     // Writing to a String does not fail.
-    let _ = write!(out, "{year:04}-{month:02}-{day:02}T{h:02}:{m:02}:{s:02}");
-    if fraction != 0 {
-        let _ = write!(out, ".{fraction:09}");
-        out.truncate(out.trim_end_matches('0').len());
-    }
-    out.push('Z');
+    let _ = write!(out, "{}", to_timestamp(ns));
 }
 
 /// Formats Unix nanoseconds in UTC, with exactly three fractional digits and `Z`. Truncates to milliseconds.
 pub fn format_iso8601(ns: i64) -> String {
-    let whole = format_rfc3339(ns - ns.rem_euclid(SECOND));
-    format!(
-        "{}.{:03}Z",
-        whole.trim_end_matches('Z'),
-        ns.rem_euclid(SECOND) / 1_000_000
-    )
+    format!("{:.3}", to_timestamp(ns))
+}
+
+/// Formats Unix nanoseconds in UTC, with exactly nine fractional digits and `Z`.
+pub fn format_rfc3339_nanos(ns: i64) -> String {
+    format!("{:.9}", to_timestamp(ns))
+}
+
+fn to_timestamp(ns: i64) -> Timestamp {
+    Timestamp::from_nanosecond(ns.into()).ok().debug_unwrap_or_default()
 }
 
 /// Parses `2006-01-02T15:04:05` as UTC and returns Unix seconds.
@@ -147,6 +141,7 @@ mod tests {
             ("2023-01-16 00:45:51.100+01:00", "2023-01-15T23:45:51.1Z"),
             ("2023-01-16T05:45:51.1+0530", "2023-01-16T00:15:51.1Z"),
             ("2023-01-16T00:45:51-0700", "2023-01-16T07:45:51Z"),
+            ("1969-12-31T23:59:59.25", "1969-12-31T23:59:59.25Z"),
             ("1677-09-21T00:12:44Z", "1677-09-21T00:12:44Z"),
             ("2262-04-11T23:47:15.999999999Z", "2262-04-11T23:47:15.999999999Z"),
         ] {

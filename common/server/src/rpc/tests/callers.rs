@@ -83,7 +83,6 @@ fn a_secret_may_be_saved_in_any_encoding() {
         b"sesame".to_vec(),
         b"\xef\xbb\xbfsesame\r\n".to_vec(),
         utf16("\u{feff}sesame\n"),
-        utf16("sesame"),
     ];
     for file in &files {
         let node = from_secret_file(file);

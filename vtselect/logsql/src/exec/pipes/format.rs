@@ -1,9 +1,8 @@
 //! `format`: builds a string from fields using a template.
 
-use std::fmt::Write;
-
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use super::overwrite::resolve_overwrite;
 use super::unix_time::parse_unix_time;
@@ -12,6 +11,9 @@ use crate::ast::pipes;
 use crate::exec::groups::ColumnSlice;
 use crate::exec::{ArcStr, RowBlock, json};
 use crate::value::{format_duration, format_float, format_ipv4, format_rfc3339, parse_duration, parse_int, parse_uint};
+
+/// The characters that `urlencode` escapes. A space becomes `+` instead.
+const URL_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b' ');
 
 pub(super) struct FormatExec {
     args: pipes::FormatPipe,
@@ -63,10 +65,12 @@ fn write_value(out: &mut String, option: &str, value: &str) {
         "q" => return json::write_string(out, value),
         "lc" => return out.extend(value.chars().map(to_lower)),
         "uc" => return out.extend(value.chars().map(to_upper)),
-        "urlencode" => return url_encode(out, value),
-        "hexencode" => return value.bytes().for_each(|byte| write_hex(out, byte)),
+        "urlencode" => Some(utf8_percent_encode(value, URL_ESCAPED).to_string().replace(' ', "+")),
+        "hexencode" => Some(hex::encode_upper(value)),
         "hexdecode" => Some(hex_decode(value)),
-        "urldecode" => Some(url_decode(value)),
+        "urldecode" => Some(from_utf8_lossy(&Vec::from_iter(percent_decode_str(
+            &value.replace('+', " "),
+        )))),
         "base64encode" => Some(STANDARD.encode(value)),
         "base64decode" => STANDARD.decode(value).ok().map(|bytes| from_utf8_lossy(&bytes)),
         "time" => parse_unix_time(value).map(format_rfc3339),
@@ -102,60 +106,15 @@ fn from_utf8_lossy(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-fn write_hex(out: &mut String, byte: u8) {
-    let _ = write!(out, "{byte:02X}");
-}
-
-/// Applies form URL encoding: letters, digits and `-._` are kept, and a space becomes `+`.
-fn url_encode(out: &mut String, value: &str) {
-    for byte in value.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' => out.push(char::from(byte)),
-            b' ' => out.push('+'),
-            _ => {
-                out.push('%');
-                write_hex(out, byte);
-            }
-        }
-    }
-}
-
-/// Reverses form URL encoding. Invalid escapes are kept verbatim.
-fn url_decode(value: &str) -> String {
-    let mut bytes = Vec::with_capacity(value.len());
-    let mut rest = value.as_bytes();
-    while let Some((first, tail)) = rest.split_first() {
-        rest = tail;
-        if *first == b'%'
-            && let Some((digits, after_escape)) = tail.split_at_checked(2)
-            && let Some(byte) = hex_byte(digits)
-        {
-            bytes.push(byte);
-            rest = after_escape;
-        } else {
-            bytes.push(if *first == b'+' { b' ' } else { *first });
-        }
-    }
-    from_utf8_lossy(&bytes)
-}
-
 /// Decodes pairs of hex digits. Invalid pairs are kept verbatim.
 fn hex_decode(value: &str) -> String {
     let mut bytes = Vec::with_capacity(value.len() / 2);
     for pair in value.as_bytes().chunks(2) {
-        match hex_byte(pair).filter(|_| pair.len() == 2) {
-            Some(byte) => bytes.push(byte),
-            None => bytes.extend(pair),
-        }
+        let mut byte = [0];
+        let is_valid = hex::decode_to_slice(pair, &mut byte).is_ok();
+        bytes.extend_from_slice(if is_valid { &byte } else { pair });
     }
     from_utf8_lossy(&bytes)
-}
-
-fn hex_byte(digits: &[u8]) -> Option<u8> {
-    let digit = |b: &u8| char::from(*b).to_digit(16);
-    digits
-        .iter()
-        .try_fold(0u8, |byte, b| Some(byte << 4 | u8::try_from(digit(b)?).ok()?))
 }
 
 fn hex_number(value: &str) -> Option<u64> {

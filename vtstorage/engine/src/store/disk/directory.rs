@@ -15,14 +15,15 @@
 //! ```
 
 use super::path_checks;
+use common_base::atomic_file;
 use common_cluster::Incarnation;
 use parking_lot::Mutex;
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{ErrorKind, Read, Write};
+use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use vtstorage_disk::directory::{create_synced_directory, sync_directory};
+use vtstorage_disk::directory::create_synced_directory;
 use vtstorage_disk::error::{StorageError, is_io_error};
 use vtstorage_disk::reserve::DiskReserve;
 
@@ -221,14 +222,7 @@ pub(super) fn read(path: &Path) -> Result<Option<String>, StorageError> {
 
 /// Writes a file atomically and durably, so that it is complete or absent even after a power failure.
 pub(super) fn write(path: &Path, text: &str) -> Result<(), StorageError> {
-    let new = path.with_extension("new");
-    let written = File::create(&new).and_then(|mut file| {
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&new, path)?;
-        path.parent().map_or(Ok(()), sync_directory)
-    });
-    written.map_err(|e| file_error(path, &e))
+    atomic_file::write(path, text.as_bytes()).map_err(|e| file_error(path, &e))
 }
 
 #[cfg(test)]

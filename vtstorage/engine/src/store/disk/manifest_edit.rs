@@ -73,12 +73,8 @@ fn append_edit(manifest: &mut Vec<u8>, edit: &[u8]) {
 
 fn encode_varints(numbers: &[u64]) -> Vec<u8> {
     let mut bytes = Vec::new();
-    for mut number in numbers.iter().copied() {
-        while number >= 0x80 {
-            bytes.push(number as u8 | 0x80);
-            number >>= 7;
-        }
-        bytes.push(number as u8);
+    for number in numbers {
+        prost::encoding::encode_varint(*number, &mut bytes);
     }
     bytes
 }
