@@ -16,6 +16,7 @@ use common_model::span::Span;
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::find;
 use common_plan::contract::{BatchWrite, QueryContext, SpanSink, collect};
+use common_plan::query::graph::ServiceGraphQuery;
 use common_plan::query::regexp::FilterRegexp;
 use common_plan::query::scalar::{BucketSize, BucketSpec};
 use common_plan::query::text_filter::TextFilter;
@@ -432,7 +433,7 @@ fn plans(run: usize, sample: &CorpusSample) -> Vec<(&'static str, QueryPlan)> {
                 tenant,
                 range,
                 filter: SpanFilter::All,
-                shape: QueryShape::Calls,
+                shape: QueryShape::ServiceGraph(ServiceGraphQuery::summary()),
             },
         ),
     ]
@@ -491,11 +492,7 @@ fn describe(result: QueryResult) -> String {
         QueryResult::AttributeNames(names) => format!("{} names", names.len()),
         QueryResult::Columns { spans, stats } => format!("{} columns, {stats:?}", spans.len()),
         QueryResult::Summaries { found, stats } => format!("{} summaries, {stats:?}", found.len()),
-        QueryResult::Calls { edges, stats } => format!(
-            "{} edges, {} calls, {stats:?}",
-            edges.len(),
-            edges.values().sum::<u64>()
-        ),
+        QueryResult::Reserved(reserved) => match *reserved {},
         QueryResult::Rows { parts, stats } => {
             format!("{} rows, {stats:?}", parts.iter().map(|part| part.len()).sum::<usize>())
         }

@@ -58,7 +58,7 @@ fn update(function: &AggregateFunction, state: StateMut<'_>, span: &Span) {
         (FunctionKind::Min | FunctionKind::Max, StateMut::Extreme(extreme)) => {
             texts.iter().for_each(|text| extreme.update_text(text));
         }
-        (FunctionKind::Quantile { .. } | FunctionKind::QuantileOfPart { .. }, StateMut::Quantile(quantile)) => {
+        (FunctionKind::Quantile { .. }, StateMut::Quantile(quantile)) => {
             texts.iter().for_each(|text| quantile.update_text(text));
         }
         (FunctionKind::PickSpan(pick), StateMut::PickedSpan(picked)) => {

@@ -11,10 +11,10 @@ use common_plan::query::traces::{
     CompiledSpanGroupsQuery, CompiledTraceQuery, SearchRange, SpanGroupsQuery, SummariesQuery, TraceHorizon,
 };
 use common_plan::query::{
-    AttrLevel, CallEdge, CatalogQuery, QueryPlan, QueryResult, QueryShape, RankedTrace, ScanStats, ServiceOperation,
-    TraceOrder, present_columns,
+    AttrLevel, CatalogQuery, QueryPlan, QueryResult, QueryShape, RankedTrace, ScanStats, ServiceOperation, TraceOrder,
+    present_columns,
 };
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Evaluates `plan` over all spans of its tenant. The spans must be deduplicated, as in a store
@@ -32,7 +32,7 @@ pub fn evaluate_plan(plan: &QueryPlan, spans: &[Span], context: &QueryContext) -
         QueryShape::Search { order, .. } => search(plan, *order, spans, context)?,
         QueryShape::Ranking { order, .. } => without_spans(search(plan, *order, spans, context)?),
         QueryShape::Catalog(query) => catalog(query, spans),
-        QueryShape::Calls => calls(plan, spans, context)?,
+        QueryShape::Reserved(reserved) => match *reserved {},
         QueryShape::Rows(query) => QueryResult::Rows {
             parts: rows::rows(query, matching(plan, spans)?),
             stats: scan_stats(spans),
@@ -284,32 +284,4 @@ fn operations(service: &str, kind: Option<SpanKind>, spans: &[Span]) -> BTreeSet
             kind: span.kind,
         })
         .collect()
-}
-
-/// Counts the calls between services. If several spans of a trace have the same id, a parent id refers to the first of
-/// them.
-fn calls(plan: &QueryPlan, spans: &[Span], context: &QueryContext) -> Result<QueryResult, QueryError> {
-    let filter = plan.filter.compile()?;
-    let mut edges = BTreeMap::new();
-    for trace in by_trace(spans).into_values() {
-        context.check()?;
-        let mut services = HashMap::new();
-        for span in &trace.spans {
-            services.entry(span.span_id).or_insert_with(|| span.service_name());
-        }
-        for span in trace.spans.iter().filter(|span| matches_plan(plan, &filter, span)) {
-            let Some(parent) = span.parent_span_id.and_then(|id| services.get(&id)) else {
-                continue;
-            };
-            let edge = CallEdge {
-                parent: (**parent).into(),
-                child: (*span.service_name()).into(),
-            };
-            *edges.entry(edge).or_default() += 1;
-        }
-    }
-    Ok(QueryResult::Calls {
-        edges,
-        stats: scan_stats(spans),
-    })
 }

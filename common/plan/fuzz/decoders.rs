@@ -20,7 +20,6 @@ pub(crate) fn check_plan(data: &[u8]) -> bool {
         return false;
     };
     if plan.check().is_ok() {
-        black_box(WireSchema::for_plan(&plan, &[schema.number()]));
         black_box(QueryResult::empty_for(&plan));
         let encoded = encode_plan(&plan, schema).expect("a valid plan can be encoded");
         decode_plan(&encoded, schema).expect("an encoded plan can be decoded");

@@ -2,25 +2,28 @@
 
 use super::harness::{StoreHarness, TENANT};
 use super::spans::{noon, service, span, span_id};
+use common_model::ids::TenantId;
 use common_model::span::{Span, SpanKind, StatusCode};
-use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::Attribute;
 use common_plan::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
 
-async fn calls(harness: &StoreHarness, range: TimeRange) -> Vec<(String, String, u64)> {
+/// Returns the client, the server and the number of the direct calls.
+pub(super) async fn calls(harness: &StoreHarness, tenant: TenantId, range: TimeRange) -> Vec<(String, String, u64)> {
     let plan = QueryPlan {
-        tenant: TENANT,
+        tenant,
         range,
         filter: SpanFilter::All,
-        shape: QueryShape::Calls,
+        shape: QueryShape::ServiceGraph(ServiceGraphQuery::summary()),
     };
     match harness.query(plan).await {
-        QueryResult::Calls { edges, .. } => edges
+        QueryResult::Groups { groups, .. } => ServiceEdge::all(&groups)
             .into_iter()
-            .map(|(edge, calls)| (edge.parent.to_string(), edge.child.to_string(), calls))
+            .filter(|edge| edge.connection == ConnectionType::Direct)
+            .map(|edge| (edge.client, edge.server, edge.calls))
             .collect(),
-        other => panic!("expected calls, got {other:?}"),
+        other => panic!("expected a graph, got {other:?}"),
     }
 }
 
@@ -37,32 +40,10 @@ fn edge(parent: &str, child: &str, calls: u64) -> (String, String, u64) {
     (parent.to_owned(), child.to_owned(), calls)
 }
 
-/// A span whose parent is not in its trace produces no call, even if another trace has a span with that id.
-pub async fn parent_child_pairs_count_as_calls(harness: &StoreHarness) {
-    assert_eq!(calls(harness, TimeRange::ALL).await, []);
-    let start = noon();
-    harness
-        .write(&[
-            service_span(1, 1, 0, "web", start),
-            service_span(1, 2, 1, "web", start),
-            service_span(1, 3, 2, "shop", start),
-            service_span(1, 4, 2, "shop", start),
-            service_span(1, 5, 4, "db", start),
-            service_span(2, 6, 5, "db", start),
-            service_span(2, 1, 0, "shop", start),
-            service_span(2, 2, 1, "db", start),
-        ])
-        .await;
-    let expected = [edge("shop", "db", 2), edge("web", "shop", 2), edge("web", "web", 1)];
-    assert_eq!(calls(harness, TimeRange::ALL).await, expected);
-}
-
-/// The time range applies to the child. Its parent may be outside the range, in another request and on another day.
+/// The time range applies to the child. Its parent may be outside the range and in another request.
 pub async fn edges_over_batches_and_ranges(harness: &StoreHarness) {
     let start = noon();
-    harness
-        .write(&[service_span(1, 3, 2, "db", start + NANOS_PER_DAY)])
-        .await;
+    harness.write(&[service_span(1, 3, 2, "db", start + 2)]).await;
     harness
         .write(&[
             service_span(1, 2, 1, "shop", start + 1),
@@ -71,14 +52,14 @@ pub async fn edges_over_batches_and_ranges(harness: &StoreHarness) {
         .await;
     harness.write(&[service_span(1, 1, 0, "web", start)]).await;
     let both = [edge("shop", "db", 1), edge("web", "shop", 1)];
-    assert_eq!(calls(harness, TimeRange::ALL).await, both);
+    assert_eq!(calls(harness, TENANT, TimeRange::ALL).await, both);
     let range = |from, to| TimeRange::new(UnixNanos(from), UnixNanos(to));
-    assert_eq!(calls(harness, range(start + 1, start + 1)).await, both[1..]);
-    assert_eq!(calls(harness, range(start + 2, u64::MAX)).await, both[..1]);
-    assert_eq!(calls(harness, range(0, start)).await, []);
+    assert_eq!(calls(harness, TENANT, range(start + 1, start + 1)).await, both[1..]);
+    assert_eq!(calls(harness, TENANT, range(start + 2, u64::MAX)).await, both[..1]);
+    assert_eq!(calls(harness, TENANT, range(0, start)).await, []);
     harness.write(&[service_span(2, 7, 0, "web", start)]).await;
     assert_eq!(
-        calls(harness, range(start + 1, start + 1)).await,
+        calls(harness, TENANT, range(start + 1, start + 1)).await,
         [edge("web", "shop", 2)]
     );
 }

@@ -1,10 +1,11 @@
 //! Deduplication of requests and spans.
 
+use super::calls::calls;
 use super::harness::{StoreHarness, TENANT, assert_same_spans};
 use super::spans::{attr, noon, service, span, span_id, trace_id};
 use common_model::span::{Span, SpanKind, StatusCode};
 use common_model::time::TimeRange;
-use common_plan::query::{Column, QueryPlan, QueryResult, QueryShape, SpanFilter};
+use common_plan::query::{Column, SpanFilter};
 
 async fn number_of_spans(harness: &StoreHarness, trace: u128) -> usize {
     harness
@@ -16,16 +17,8 @@ async fn number_of_spans(harness: &StoreHarness, trace: u128) -> usize {
 }
 
 async fn number_of_calls(harness: &StoreHarness) -> u64 {
-    let plan = QueryPlan {
-        tenant: TENANT,
-        range: TimeRange::ALL,
-        filter: SpanFilter::All,
-        shape: QueryShape::Calls,
-    };
-    match harness.query(plan).await {
-        QueryResult::Calls { edges, .. } => edges.values().sum(),
-        other => panic!("expected calls, got {other:?}"),
-    }
+    let edges = calls(harness, TENANT, TimeRange::ALL).await;
+    edges.iter().map(|(_, _, count)| count).sum()
 }
 
 fn call(trace: u128) -> [Span; 2] {

@@ -96,9 +96,6 @@ fn assert_same_result(got: QueryResult, expected: QueryResult, plan: &QueryPlan)
                 assert_same_spans(&got.trace.spans, &expected.trace.spans);
             }
         }
-        (QueryResult::Calls { edges: got, .. }, QueryResult::Calls { edges: expected, .. }) => {
-            assert_eq!(got, expected, "{plan:#?}");
-        }
         (QueryResult::Columns { spans: got, .. }, QueryResult::Columns { spans: expected, .. }) => {
             assert_eq!(got, expected, "{plan:#?}");
         }

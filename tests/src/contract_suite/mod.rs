@@ -91,7 +91,6 @@ const CASES: &[ContractCase] = &cases![
     split_traces::many_batches_of_many_traces,
     catalog::services_and_operations,
     catalog::attribute_names_by_level,
-    calls::parent_child_pairs_count_as_calls,
     calls::service_graph_pairs_clients_and_servers,
     service_map::failures_are_counted_per_call,
     service_map::uninstrumented_peers_are_named_by_address,

@@ -263,8 +263,7 @@ pub fn random_plan(random: &mut Random) -> QueryPlan {
         ),
         12 | 13 => plan(random_range(random), random_filter(random, 2), QueryShape::Columns),
         0 => QueryPlan::traces_by_id(TENANT, (0..random.below(5)).map(|_| random_trace_id(random)).collect()),
-        1 => plan(random_range(random), SpanFilter::All, QueryShape::Calls),
-        2 => {
+        1 | 2 => {
             let kind = random.chance(50).then(|| SpanKind(random.below(7) as i32));
             let service = random.pick(&["shop", "db", "web", "none"])[..].into();
             let query = CatalogQuery::Operations { service, kind };

@@ -1,5 +1,6 @@
 //! Tenant isolation, even between traces with the same id.
 
+use super::calls::calls;
 use super::harness::StoreHarness;
 use super::spans::{attr, noon, service, span, span_id, trace_id};
 use common_model::ids::TenantId;
@@ -75,14 +76,8 @@ pub async fn tenants_see_only_their_own_spans(harness: &StoreHarness) {
             ]
             .into()
         );
-        let QueryResult::Calls { edges, .. } = harness.query(plan(QueryShape::Calls)).await else {
-            panic!("expected calls")
-        };
-        let edges: Vec<_> = edges
-            .iter()
-            .map(|(edge, calls)| (&*edge.parent, &*edge.child, *calls))
-            .collect();
-        assert_eq!(edges, [(own_service.as_str(), format!("{own_service}-b").as_str(), 1)]);
+        let edges = calls(harness, *tenant, TimeRange::ALL).await;
+        assert_eq!(edges, [(own_service.clone(), format!("{own_service}-b"), 1)]);
     }
     let unknown_tenant_plan = QueryPlan::traces_by_id(TenantId(5), vec![trace_id(1)]);
     assert_eq!(harness.traces(unknown_tenant_plan).await, []);

@@ -74,9 +74,8 @@ const LOGSQL: &[&str] = &[
 
 /// The names of all shapes that the test must run. `Usage` is missing, because it reports bytes on disk, which do
 /// differ.
-const SHAPES: [&str; 14] = [
+const SHAPES: [&str; 13] = [
     "Aggregate",
-    "Calls",
     "Catalogue",
     "Columns",
     "Differences",
@@ -103,7 +102,7 @@ impl SpanSource for RecordingSource {
         // No wildcard: a new shape needs a line here, one in `SHAPES`, and a query.
         let name = match plan.shape {
             QueryShape::Aggregate(_) => "Aggregate",
-            QueryShape::Calls => "Calls",
+            QueryShape::Reserved(reserved) => match reserved {},
             QueryShape::Catalog(_) => "Catalogue",
             QueryShape::Columns => "Columns",
             QueryShape::Differences(_) => "Differences",
@@ -213,9 +212,7 @@ impl TestStore {
             .await
             .unwrap();
         let stats = match &mut result {
-            QueryResult::Traces { stats, .. }
-            | QueryResult::Calls { stats, .. }
-            | QueryResult::Groups { stats, .. } => std::mem::take(stats),
+            QueryResult::Traces { stats, .. } | QueryResult::Groups { stats, .. } => std::mem::take(stats),
             other => panic!("{other:?}"),
         };
         (result, stats)
@@ -269,14 +266,13 @@ fn urls(range: &Range<u64>) -> Vec<String> {
 }
 
 /// Returns plans for the shapes that the requests above are not guaranteed to use.
-fn plans(range: &Range<u64>) -> [QueryPlan; 3] {
+fn plans(range: &Range<u64>) -> [QueryPlan; 2] {
     let field = TrackedFieldValues {
         column: Column::service(),
         values: vec![GroupKeyValue::Text("cart").to_bytes()],
     };
     let shapes = [
         QueryShape::DifferencesOf(DifferencesQuery::new(SpanFilter::without_parent()), vec![field]),
-        QueryShape::Calls,
         QueryShape::Ranking {
             limit: 20,
             order: TraceOrder::Slowest,

@@ -124,7 +124,7 @@ impl MemberEndpoint for RemoteEndpoint {
     ) -> Result<QueryResultStream, QueryError> {
         context.check()?;
         self.health.check()?;
-        let schema = WireSchema::for_plan(&plan, &self.health.schemas()).ok_or(MemberFailure::UnsupportedPlan)?;
+        let schema = WireSchema::negotiate(&self.health.schemas()).ok_or(MemberFailure::UnsupportedPlan)?;
         // The member chooses its own replicas.
         let query = NodeQuery {
             plan,

@@ -109,7 +109,7 @@ fn item_count(result: &QueryResult) -> usize {
         QueryResult::Services(names) => names.len(),
         QueryResult::Operations(operations) => operations.len(),
         QueryResult::AttributeNames(names) => names.len(),
-        QueryResult::Calls { edges, .. } => edges.len(),
+        QueryResult::Reserved(reserved) => match *reserved {},
         QueryResult::Rows { parts, .. } => parts.iter().map(ResultRowBatch::len).sum(),
         QueryResult::Groups { groups, .. } => groups.len(),
         QueryResult::Columns { spans, .. } => spans.len(),

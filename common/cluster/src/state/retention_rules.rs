@@ -6,11 +6,8 @@ use base64::engine::general_purpose::STANDARD;
 use common_model::ids::TenantId;
 use common_model::span::weight::MAX_WEIGHT;
 use common_plan::query::{QueryPlan, QueryShape};
-use common_plan::wire::{WireSchema, decode_plan, encode_plan};
+use common_plan::wire::{decode_stored_plan, encode_stored_plan};
 use serde::{Deserialize, Serialize};
-
-/// Wire schema of the plans in the cluster state. It must never change, because stored rules use it.
-const RULE_PLAN_SCHEMA: WireSchema = WireSchema::V3;
 
 /// The retention rules of a cluster or a standalone store.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -76,7 +73,7 @@ impl RetentionRule {
     /// # Errors
     /// If the plan is not valid for [`Self::search`].
     pub fn new(name: String, tenants: Vec<RuleTenants>, plan: &QueryPlan) -> Result<Self, String> {
-        let bytes = encode_plan(plan, RULE_PLAN_SCHEMA).map_err(|error| format!("rule {name:?}: {error}"))?;
+        let bytes = encode_stored_plan(plan).map_err(|error| format!("rule {name:?}: {error}"))?;
         let plan = STANDARD.encode(bytes);
         let rule = Self { name, tenants, plan };
         rule.search()?;
@@ -90,7 +87,7 @@ impl RetentionRule {
     pub fn search(&self) -> Result<QueryPlan, String> {
         let invalid = |error: &dyn std::fmt::Display| format!("rule {:?}: {error}", self.name);
         let bytes = STANDARD.decode(&self.plan).map_err(|error| invalid(&error))?;
-        let plan = decode_plan(&bytes, RULE_PLAN_SCHEMA).map_err(|error| invalid(&error))?;
+        let plan = decode_stored_plan(&bytes).map_err(|error| invalid(&error))?;
         plan.check().map_err(|error| invalid(&error))?;
         match plan.shape {
             QueryShape::Summaries(_) => Ok(plan),

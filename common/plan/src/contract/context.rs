@@ -461,10 +461,6 @@ impl QueryContext {
         Some(self.options.hints.enough_groups).filter(|groups| *groups > 0)
     }
 
-    pub fn are_weights_forbidden(&self) -> bool {
-        self.options.weights_forbidden
-    }
-
     /// Returns the state of the outermost ancestor, or of this context if it has no parent.
     fn root(&self) -> &QueryContextInner {
         let mut inner = &*self.inner;

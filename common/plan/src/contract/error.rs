@@ -37,8 +37,7 @@ pub enum QueryError {
     /// The plan is invalid. HTTP 400.
     #[error("{0}")]
     Invalid(String),
-    /// The plan is valid, but a storage node of an earlier release cannot run it, here or in a member. The caller may
-    /// fall back to a simpler plan. HTTP 400.
+    /// The plan is valid, but the release of another node is too old or too new for it. HTTP 400.
     #[error("{0}")]
     Unsupported(String),
     /// The plan needs more requests to object storage than one query may make. HTTP 400.

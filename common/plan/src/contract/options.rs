@@ -1,5 +1,4 @@
-//! The options with which a plan runs. They are sent beside the plan, so a store of an earlier release ignores those
-//! that it does not know.
+//! The options with which a plan runs. They are sent beside the plan, so a new option needs no new wire schema.
 
 use common_model::span::sampling::SamplingRules;
 
@@ -15,8 +14,6 @@ pub struct PlanOptions {
     pub sampling: Option<SamplingRules>,
     /// If set in place of `sampling`, stores report whether these rules would have changed an aggregate.
     pub unapplied_sampling: Option<SamplingRules>,
-    /// The caller runs a release that ignores span weights and would count every span as one.
-    pub weights_forbidden: bool,
     /// If set, a trace above this limit, or too large for the query's memory, does not fail the plan. A store returns
     /// some of its spans or evaluates it in pieces, and [records that](super::QueryCaveats::add_truncated_trace).
     /// Never set it for a plan that copies or deletes data.
@@ -52,8 +49,8 @@ pub struct PlanHints {
     /// fewer groups stays exact. 0 if all groups are needed.
     pub enough_groups: usize,
     /// The caller lists traces, and also expects those whose matching span was still running at the start of the time
-    /// range: see [`SearchRange`](crate::query::traces::SearchRange). A store that ignores this causes a caveat. Never
-    /// set it for a plan that copies or deletes data.
+    /// range: see [`SearchRange`](crate::query::traces::SearchRange). Never set it for a plan that copies or
+    /// deletes data.
     pub matches_overlap: bool,
     /// The plan only looks for the caveats of another result, so its time range is not that of the request. This is not
     /// sent to stores.

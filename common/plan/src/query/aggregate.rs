@@ -8,6 +8,7 @@ use super::scalar::{BucketSize, BucketSpec, sampling_threshold};
 use super::states::{Count, Extreme, MinOrMax, PickStrategy, PickedSpan, Quantile, State, StateList, Sum, Uniq};
 use super::{Column, EventField, SpanField, SpanFilter};
 use crate::contract::QueryError;
+use crate::wire::ReservedVariant;
 use common_model::span::Span;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -192,8 +193,8 @@ pub enum FunctionKind {
     /// Distribution of all values of the columns, including missing ones. `at` lists the requested quantiles.
     /// `Quantile`
     Quantile { at: Vec<f64> },
-    /// The quantile request sent by nodes of earlier releases, which would accept a subset of the values. `Quantile`
-    QuantileOfPart { at: Vec<f64>, exact: u64 },
+    /// Keeps the numbers of the later variants.
+    Reserved(ReservedVariant),
     /// Total length of all strings in bytes. `Count`
     SumLen,
     /// One complete span: an arbitrary one, or the one with the minimum or maximum value in the column. `PickedSpan`
@@ -210,7 +211,8 @@ impl FunctionKind {
             Self::PickSpan(pick) => PickedSpan::new(*pick).into(),
             Self::Min => Extreme::new(MinOrMax::Least).into(),
             Self::Max => Extreme::new(MinOrMax::Greatest).into(),
-            Self::Quantile { .. } | Self::QuantileOfPart { .. } => Quantile::default().into(),
+            Self::Quantile { .. } => Quantile::default().into(),
+            Self::Reserved(reserved) => match *reserved {},
         }
     }
 }

@@ -33,17 +33,17 @@ struct ComputedColumnInner {
 /// How a column gets its value from its expression.
 ///
 /// It is encoded as a prefix of the column's name, because retention rules store plans in a wire schema that cannot
-/// change. Nodes of earlier releases ignore the prefix and use the first value.
+/// change.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Evaluation {
     FirstValue,
     FirstNumber,
     EachEvent,
-    /// The expression is ignored. Nodes of earlier releases are not sent such columns, except the outcome.
+    /// The expression is ignored.
     Derived(DerivedField),
     /// Like `Derived`. See [`trace_sample`].
     TraceHashRange,
-    /// The expression is only for nodes of earlier releases.
+    /// Like `Derived`.
     Error(ErrorColumn),
 }
 
@@ -115,15 +115,6 @@ impl ComputedColumn {
 
     pub fn name(&self) -> &str {
         &self.0.name
-    }
-
-    /// True if only a node that knows the derived fields can evaluate the column.
-    pub(crate) fn needs_derived_fields(&self) -> bool {
-        match self.0.evaluation {
-            Evaluation::Derived(field) => field != DerivedField::Outcome,
-            Evaluation::TraceHashRange | Evaluation::Error(_) => true,
-            Evaluation::FirstValue | Evaluation::FirstNumber | Evaluation::EachEvent => false,
-        }
     }
 
     /// Returns a column with the same name, whose expression is derived from this one's.

@@ -13,8 +13,7 @@
 //! A missing value is the empty string.
 //!
 //! These rules are defined here because stores evaluate text filters themselves, so that only matching rows leave a
-//! node, and stores of earlier releases support no other rules. A query language with different rules compares typed
-//! values instead ([`super::Predicate::Compare`]).
+//! node. A query language with different rules compares typed values instead ([`super::Predicate::Compare`]).
 
 use super::{Column, EventField, LinkField, SpanField};
 use common_model::value::AttrValue;

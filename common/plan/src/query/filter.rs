@@ -116,20 +116,6 @@ impl SpanFilter {
         }
     }
 
-    /// True if storage nodes of the first release support the entire filter.
-    pub(crate) fn is_supported_by_first_release(&self) -> bool {
-        match self {
-            Self::All | Self::None => true,
-            Self::And(filters) | Self::Or(filters) => filters.iter().all(Self::is_supported_by_first_release),
-            Self::Not(filter) => filter.is_supported_by_first_release(),
-            Self::Test(_, predicate) => !matches!(
-                predicate,
-                Predicate::Compare(..) | Predicate::Like(_) | Predicate::Unlike(_)
-            ),
-            Self::Value(_) | Self::Compare(_) => false,
-        }
-    }
-
     /// Calls `visit` for each column that is read from the span, its parent or the root span.
     pub fn for_each_column(&self, visit: &mut dyn FnMut(&Column)) {
         match self {

@@ -63,6 +63,6 @@ pub use present::{
     EVENT_FIELDS, LINK_FIELDS, SPAN_FIELDS, collect_nested_keys, has_text, present_columns, present_keys,
     span_event_and_link_attributes,
 };
-pub use result::{CallEdge, QueryResult, RankedTrace, ScanStats, ServiceOperation, span_bytes};
+pub use result::{QueryResult, RankedTrace, ScanStats, ServiceOperation, span_bytes};
 pub use rows::{ColumnRows, ResultRowBatch, RowOrder, RowProjection, RowValues, RowsQuery};
 pub use text::{TextMatch, TextMatcher};

@@ -4,6 +4,7 @@ use super::parts::{HiddenSpans, PartQuery, RestrictedQuery, TraceGrouping};
 use super::traces::{SpanGroupsQuery, SummariesQuery, candidate_filter};
 use super::{AggregateQuery, DifferencesQuery, RowsQuery, SpanFilter, TrackedFieldValues};
 use crate::contract::QueryError;
+use crate::wire::ReservedVariant;
 use common_model::ids::{TenantId, TraceId};
 use common_model::span::SpanKind;
 use common_model::time::TimeRange;
@@ -41,9 +42,8 @@ pub enum QueryShape {
     Search { limit: usize, order: TraceOrder },
     #[serde(rename = "Catalogue")]
     Catalog(CatalogQuery),
-    /// Calls between services: for each span in the time range whose parent is in its trace, an edge from the parent's
-    /// service to its own. Only releases without span weights send this, so each span counts once.
-    Calls,
+    /// Keeps the numbers of the later variants.
+    Reserved(ReservedVariant),
     /// Individual spans that match the filter and time range, or some of their columns.
     Rows(RowsQuery),
     /// Groups of the spans that match the filter and time range, with aggregate functions.

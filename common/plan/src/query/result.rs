@@ -4,6 +4,7 @@ use super::parts::{PartInventory, PartQuery, TraceGrouping};
 use super::traces::TraceSummary;
 use super::{AggregateGroups, AttrLevel, CatalogQuery, Column, QueryPlan, QueryShape, ResultRowBatch};
 use crate::contract::QueryContext;
+use crate::wire::ReservedVariant;
 use common_model::ids::TraceId;
 use common_model::span::{Span, SpanKind, Trace};
 use common_model::value::Attribute;
@@ -18,13 +19,6 @@ use std::sync::Arc;
 pub struct ServiceOperation {
     pub name: Arc<str>,
     pub kind: SpanKind,
-}
-
-/// Calls from the service of a parent span to the service of its child.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub struct CallEdge {
-    pub parent: Arc<str>,
-    pub child: Arc<str>,
 }
 
 /// The work done to execute a query, summed over partial results.
@@ -69,11 +63,8 @@ pub enum QueryResult {
     Services(BTreeSet<Arc<str>>),
     Operations(BTreeSet<ServiceOperation>),
     AttributeNames(BTreeSet<(AttrLevel, Arc<str>)>),
-    /// Number of calls for each edge.
-    Calls {
-        edges: BTreeMap<CallEdge, u64>,
-        stats: ScanStats,
-    },
+    /// Keeps the numbers of the later variants.
+    Reserved(ReservedVariant),
     /// For [`QueryShape::Rows`]. Unordered.
     Rows {
         parts: Vec<ResultRowBatch>,
@@ -113,10 +104,7 @@ impl QueryResult {
             QueryShape::Catalog(CatalogQuery::Services) => Self::Services(BTreeSet::new()),
             QueryShape::Catalog(CatalogQuery::Operations { .. }) => Self::Operations(BTreeSet::new()),
             QueryShape::Catalog(CatalogQuery::AttributeNames) => Self::AttributeNames(BTreeSet::new()),
-            QueryShape::Calls => Self::Calls {
-                edges: BTreeMap::new(),
-                stats,
-            },
+            QueryShape::Reserved(reserved) => match *reserved {},
             QueryShape::Rows(_) => Self::Rows {
                 parts: Vec::new(),
                 stats,
@@ -155,12 +143,6 @@ impl QueryResult {
             (Self::Services(all), Self::Services(more)) => all.extend(more),
             (Self::Operations(all), Self::Operations(more)) => all.extend(more),
             (Self::AttributeNames(all), Self::AttributeNames(more)) => all.extend(more),
-            (Self::Calls { edges, stats }, Self::Calls { edges: more, stats: s }) => {
-                for (edge, calls) in more {
-                    *edges.entry(edge).or_default() += calls;
-                }
-                stats.add(&s);
-            }
             (Self::Rows { parts, stats }, Self::Rows { parts: more, stats: s }) => {
                 parts.extend(more);
                 stats.add(&s);

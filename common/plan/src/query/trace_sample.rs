@@ -27,7 +27,7 @@ pub fn filter(ranges: u32) -> SpanFilter {
 }
 
 /// Returns a filter for the spans of `sample`, and for any others that a store can count without reading them. It bounds
-/// the cost of a plan whatever rollups the stores have. Stores of earlier releases count only the sample.
+/// the cost of a plan whatever rollups the stores have.
 pub fn or_rolled_up(sample: SpanFilter) -> SpanFilter {
     match sample {
         SpanFilter::All => SpanFilter::All,

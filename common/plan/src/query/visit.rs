@@ -18,7 +18,7 @@ impl QueryPlan {
             QueryShape::TracesById(_)
             | QueryShape::Search { .. }
             | QueryShape::Catalog(_)
-            | QueryShape::Calls
+            | QueryShape::Reserved(_)
             | QueryShape::Columns
             | QueryShape::Part(_)
             | QueryShape::Ranking { .. }

@@ -1,10 +1,9 @@
 //! Encodes complete plans and results with postcard. Their serde forms are those of the newest [`WireSchema`]. If a
-//! schema changed a type, the old form is kept for earlier schemas and selected here.
+//! schema changed a type, the old form is kept for the previous schema and selected here.
 
 use super::WireSchema;
 use super::error::WireError;
 use super::group_columns::{GROUP_COLUMNS_TAG, decode_groups, encode_groups};
-use super::groups_v1::{self, GROUPS_VARIANT};
 use super::span_lists::TraceTable;
 use super::span_table::TRACES_VARIANT;
 use crate::query::{QueryPlan, QueryResult, ScanStats};
@@ -14,7 +13,7 @@ use serde::{Deserialize, Serialize};
 /// Encodes a plan for a node that supports `schema`.
 pub fn encode_plan(plan: &QueryPlan, schema: WireSchema) -> Result<Vec<u8>, WireError> {
     match schema {
-        WireSchema::V1 | WireSchema::V2 | WireSchema::V3 | WireSchema::V4 | WireSchema::V5 => encode(plan),
+        WireSchema::V5 => encode(plan),
     }
 }
 
@@ -24,20 +23,30 @@ pub fn encode_plan(plan: &QueryPlan, schema: WireSchema) -> Result<Vec<u8>, Wire
 /// Fails if the bytes are not a valid plan, which includes regular expressions that do not compile.
 pub fn decode_plan(bytes: &[u8], schema: WireSchema) -> Result<QueryPlan, WireError> {
     match schema {
-        WireSchema::V1 | WireSchema::V2 | WireSchema::V3 | WireSchema::V4 | WireSchema::V5 => decode(bytes),
+        WireSchema::V5 => decode(bytes),
     }
+}
+
+/// Encodes a plan for the cluster state. The stored bytes have no schema number and are never rewritten, so this form
+/// must not change, even if a new schema changes that between nodes.
+pub fn encode_stored_plan(plan: &QueryPlan) -> Result<Vec<u8>, WireError> {
+    encode(plan)
+}
+
+/// The inverse of [`encode_stored_plan`].
+pub fn decode_stored_plan(bytes: &[u8]) -> Result<QueryPlan, WireError> {
+    decode(bytes)
 }
 
 /// Encodes one part of a result in the schema of its request. Resources, scopes and strings that repeat across its
 /// spans are written once.
 pub fn encode_result(result: &QueryResult, schema: WireSchema) -> Result<Vec<u8>, WireError> {
     match (schema, result) {
-        (WireSchema::V1, QueryResult::Groups { groups, stats }) => encode(&groups_v1::to_v1(groups, stats)),
         (WireSchema::V5, QueryResult::Groups { groups, stats }) => match encode_groups(groups, stats)? {
             Some(bytes) => Ok(bytes),
             None => encode(result),
         },
-        (WireSchema::V1 | WireSchema::V2 | WireSchema::V3 | WireSchema::V4 | WireSchema::V5, result) => encode(result),
+        (WireSchema::V5, result) => encode(result),
     }
 }
 
@@ -47,9 +56,8 @@ pub fn encode_result(result: &QueryResult, schema: WireSchema) -> Result<Vec<u8>
 /// Fails if the bytes are not a valid result.
 pub fn decode_result(bytes: &[u8], schema: WireSchema) -> Result<QueryResult, WireError> {
     match (schema, bytes.split_first()) {
-        (WireSchema::V1, Some((&GROUPS_VARIANT, fields))) => groups_v1::from_v1(decode(fields)?),
         (WireSchema::V5, Some((&GROUP_COLUMNS_TAG, fields))) => decode_groups(fields),
-        (WireSchema::V1 | WireSchema::V2 | WireSchema::V3 | WireSchema::V4 | WireSchema::V5, _) => decode(bytes),
+        (WireSchema::V5, _) => decode(bytes),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The compact encoding of groups from schema V5 on. Every node returns nearly every series of a chart, so their size
+//! The compact encoding of groups. Every node returns nearly every series of a chart, so their size
 //! is multiplied by the number of nodes. Repetition that remains, such as runs of zeros, is left to the compression of
 //! the transport. Groups that this form does not suit keep their serde form.
 

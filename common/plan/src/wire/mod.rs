@@ -6,7 +6,6 @@ mod codec;
 mod cursor;
 mod error;
 mod group_columns;
-mod groups_v1;
 mod key_columns;
 mod owned_spans;
 pub(crate) mod packed;
@@ -21,8 +20,11 @@ mod string_table;
 #[cfg(test)]
 mod tests;
 
-pub use codec::{decode_plan, decode_result, decode_result_with_cache, encode_plan, encode_result};
+pub use codec::{
+    decode_plan, decode_result, decode_result_with_cache, decode_stored_plan, encode_plan, encode_result,
+    encode_stored_plan,
+};
 pub use error::WireError;
-pub use schema::WireSchema;
+pub use schema::{ReservedVariant, WireSchema};
 pub(crate) use span_lists::{spans, traces};
 pub use span_writer::{SpanTableWriter, WireAttrValue, WireSpanFields};

@@ -91,7 +91,6 @@ pub fn query_from_proto(
         for_erasure: request.for_erasure,
         sampling: sampling_from_proto(request.sampling.as_ref())?.or_else(legacy_sampling),
         unapplied_sampling: sampling_from_proto(request.unapplied_sampling.as_ref())?,
-        weights_forbidden: schema < WireSchema::V3,
         trace_limit: request.trace_limit.map(|limit| TraceSizeLimit {
             spans: usize::try_from(limit.spans).unwrap_or(usize::MAX),
             bytes: usize::try_from(limit.bytes).unwrap_or(usize::MAX),

@@ -25,7 +25,7 @@ use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::otlp::ResourceCache;
 use common_plan::contract::{QueryContext, QueryError, WriteError};
-use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, ScanStats};
+use common_plan::query::{AggregateGroups, QueryResult, ScanStats};
 use common_plan::wire::WireSchema;
 use futures::channel::mpsc;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -197,12 +197,12 @@ impl StorageNodeClient {
     }
 
     /// Returns the newest wire schema that both sides support.
-    async fn negotiate_schema(&self, plan: &QueryPlan) -> Result<WireSchema, QueryError> {
-        if let Some(schema) = WireSchema::for_plan(plan, &self.schemas.lock()) {
+    async fn negotiate_schema(&self) -> Result<WireSchema, QueryError> {
+        if let Some(schema) = WireSchema::negotiate(&self.schemas.lock()) {
             return Ok(schema);
         }
         let handshake = self.hello().await.map_err(|status| status::to_query_error(&status))?;
-        let schema = WireSchema::for_plan(plan, &handshake.schemas);
+        let schema = WireSchema::negotiate(&handshake.schemas);
         *self.schemas.lock() = handshake.schemas;
         schema.ok_or_else(|| {
             QueryError::Unsupported(format!(
@@ -352,7 +352,7 @@ impl StorageNode for StorageNodeClient {
 
     async fn query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
         context.check()?;
-        let schema = run_until_cancelled(&context, self.negotiate_schema(&query.plan)).await??;
+        let schema = run_until_cancelled(&context, self.negotiate_schema()).await??;
         let request = messages::query_to_proto(&query, schema, &context)?;
         let mut client = self.client.clone();
         let response = run_until_cancelled(&context, client.query(request)).await?;

@@ -183,9 +183,9 @@ fn services(count: u64) -> QueryResult {
 }
 
 async fn through_frames(result: &QueryResult, context: &QueryContext) -> Result<QueryResult, QueryError> {
-    let frames = result_frames::frames(NodeResponsePart::Part(result.clone()), WireSchema::V1)?;
+    let frames = result_frames::frames(NodeResponsePart::Part(result.clone()), WireSchema::V5)?;
     assert!(frames.iter().all(|frame| frame.data.len() <= MAX_FRAME_PAYLOAD_BYTES));
-    let mut assembler = ResultAssembler::new(context.clone(), Arc::default(), WireSchema::V1);
+    let mut assembler = ResultAssembler::new(context.clone(), Arc::default(), WireSchema::V5);
     let last = frames.len() - 1;
     for (index, frame) in frames.into_iter().enumerate() {
         match assembler.add(frame)? {
@@ -220,14 +220,14 @@ async fn result_over_the_memory_budget_is_an_error() {
 
 #[tokio::test]
 async fn malformed_results_are_errors() {
-    let frames = result_frames::frames(NodeResponsePart::Part(services(400_000)), WireSchema::V1).unwrap();
+    let frames = result_frames::frames(NodeResponsePart::Part(services(400_000)), WireSchema::V5).unwrap();
     assert!(frames.len() > 1);
-    let assembler = || ResultAssembler::new(QueryContext::unlimited(), Arc::default(), WireSchema::V1);
+    let assembler = || ResultAssembler::new(QueryContext::unlimited(), Arc::default(), WireSchema::V5);
     let unavailable =
         |outcome: Result<Option<ReceivedResultItem>, QueryError>| matches!(outcome, Err(QueryError::Unavailable(_)));
     let mut truncated = assembler();
     truncated.add(frames[0].clone()).unwrap();
-    let end = result_frames::frames(NodeResponsePart::End { in_sync: true }, WireSchema::V1).unwrap();
+    let end = result_frames::frames(NodeResponsePart::End { in_sync: true }, WireSchema::V5).unwrap();
     assert!(unavailable(truncated.add(end[0].clone())));
     let mut early = assembler();
     let mut last = frames[0].clone();
@@ -236,7 +236,7 @@ async fn malformed_results_are_errors() {
     let mut huge = frames[0].clone();
     huge.length = u64::MAX;
     assert!(unavailable(assembler().add(huge)));
-    let mut garbled = result_frames::frames(NodeResponsePart::Part(services(3)), WireSchema::V1)
+    let mut garbled = result_frames::frames(NodeResponsePart::Part(services(3)), WireSchema::V5)
         .unwrap()
         .remove(0);
     garbled.data = Bytes::from(vec![0xff; garbled.data.len()]);
@@ -348,11 +348,11 @@ fn queries_round_trip() {
     };
     let context = QueryContext::new(Duration::from_secs(5), 1_000);
     let memory = |per_query| Arc::new(QueryMemoryPool::new(0, per_query, 1, "--memory", None));
-    let request = messages::query_to_proto(&query, WireSchema::V1, &context).unwrap();
+    let request = messages::query_to_proto(&query, WireSchema::V5, &context).unwrap();
     let (received, schema, limits) = messages::query_from_proto(&request, &memory(5_000)).unwrap();
     assert_eq!(
         (format!("{received:?}"), schema),
-        (format!("{query:?}"), WireSchema::V1)
+        (format!("{query:?}"), WireSchema::V5)
     );
     assert_eq!(limits.memory_limit(), 1_000);
     assert!(limits.timeout() <= Duration::from_secs(5) && limits.timeout() > Duration::from_secs(1));
@@ -370,7 +370,7 @@ fn queries_round_trip() {
         has_exclusive_traces: true,
         ..PlanHints::default()
     });
-    let hinted = messages::query_to_proto(&query, WireSchema::V1, &context.child()).unwrap();
+    let hinted = messages::query_to_proto(&query, WireSchema::V5, &context.child()).unwrap();
     let (_, _, hints) = messages::query_from_proto(&hinted, &memory(10)).unwrap();
     assert_eq!((hints.is_names_only(), hints.enough_groups()), (true, Some(7)));
     assert!(hints.has_exclusive_traces() && !limits.has_exclusive_traces());
@@ -378,7 +378,7 @@ fn queries_round_trip() {
     let trace_limit = Some(common_plan::contract::TraceSizeLimit { spans: 3, bytes: 5 });
     let mut options = context.options();
     options.trace_limit = trace_limit;
-    let limited = messages::query_to_proto(&query, WireSchema::V1, &context.with_options(options)).unwrap();
+    let limited = messages::query_to_proto(&query, WireSchema::V5, &context.with_options(options)).unwrap();
     let (_, _, limited) = messages::query_from_proto(&limited, &memory(10)).unwrap();
     assert_eq!(limited.trace_limit(), trace_limit);
     let other = proto::QueryRequest {
@@ -418,7 +418,7 @@ fn a_storage_node_applies_the_sampling_settings_of_its_caller() {
         context.sampling_rules().map(|rules| rules.settings().clone())
     };
     let settings = SamplingSettings::new(vec!["percent:kept".parse().unwrap()], Some(50));
-    let mut request = messages::query_to_proto(&query, WireSchema::V3, &sampling_context(&settings)).unwrap();
+    let mut request = messages::query_to_proto(&query, WireSchema::V5, &sampling_context(&settings)).unwrap();
     assert_eq!(received(&request), Some(settings));
     request.sampling = None;
     assert_eq!(received(&request), Some(SamplingSettings::legacy()));
@@ -438,7 +438,7 @@ fn a_node_that_ignores_overlap_causes_a_caveat() {
             end: Some(end),
             ..Default::default()
         };
-        let mut assembler = ResultAssembler::new(context.clone(), Arc::default(), WireSchema::V3);
+        let mut assembler = ResultAssembler::new(context.clone(), Arc::default(), WireSchema::V5);
         assert!(assembler.add(frame).is_ok());
         assert_eq!(context.caveats().list().len(), caveats);
     }
@@ -452,7 +452,7 @@ fn a_node_that_ignores_the_sampling_settings_causes_a_warning() {
             end: Some(end),
             ..Default::default()
         };
-        let mut assembler = ResultAssembler::new(context.clone(), Arc::default(), WireSchema::V3);
+        let mut assembler = ResultAssembler::new(context.clone(), Arc::default(), WireSchema::V5);
         assert!(assembler.add(frame).is_ok());
         context.caveats().sampling_signs()
     };
@@ -506,7 +506,7 @@ fn message_encoding_matches_earlier_releases() {
         last_resort: false,
     };
     let context = QueryContext::new(Duration::from_secs(5), 1_000);
-    let request = messages::query_to_proto(&query, WireSchema::V1, &context).unwrap();
+    let request = messages::query_to_proto(&query, WireSchema::V5, &context).unwrap();
     let with_fixed_timeout = proto::QueryRequest {
         timeout_micros: 5,
         ..request
@@ -521,7 +521,7 @@ fn message_encoding_matches_earlier_releases() {
     {
         check(
             &format!("answer {index}"),
-            &result_frames::frames(part, WireSchema::V1).unwrap()[0],
+            &result_frames::frames(part, WireSchema::V5).unwrap()[0],
         );
     }
     for (index, error) in write_errors().iter().enumerate() {

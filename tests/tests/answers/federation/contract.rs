@@ -7,7 +7,7 @@ use common_model::span::Span;
 use common_plan::contract::{
     BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink, SpanSource, WriteError,
 };
-use common_plan::query::{QueryPlan, QueryShape};
+use common_plan::query::QueryPlan;
 use std::sync::Arc;
 use tests::contract_suite::{self, StoreUnderTest};
 use vtselect_runner::query::federation::{Federation, UnionSource};
@@ -15,8 +15,6 @@ use vtselect_runner::query::federation::{Federation, UnionSource};
 struct ScatteredStore {
     members: [MemberStore; 2],
     federation: Arc<Federation>,
-    /// Has all spans. It serves [`QueryShape::Calls`], which several cases use and a union rejects.
-    whole: MemberStore,
 }
 
 /// All records of a span go to the same member, which deduplicates them.
@@ -31,16 +29,13 @@ impl SpanSink for ScatteredStore {
         let (first, second): (Vec<Span>, Vec<Span>) = spans.into_iter().partition(is_in_first_member);
         self.members[0].write(batch.tenant, &first).await;
         self.members[1].write(batch.tenant, &second).await;
-        self.whole.sink.write(batch).await
+        Ok(())
     }
 }
 
 #[boxed_async]
 impl SpanSource for ScatteredStore {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
-        if plan.shape == QueryShape::Calls {
-            return self.whole.source.query(plan, context).await;
-        }
         let source = UnionSource::new(self.federation.clone(), plan.tenant, &request(&[]));
         source.query(plan, context).await
     }
@@ -51,7 +46,6 @@ async fn store() -> StoreUnderTest {
     let store = Arc::new(ScatteredStore {
         federation: federate(vec![members[0].member("eu"), members[1].member("us")]),
         members,
-        whole: MemberStore::in_memory(),
     });
     StoreUnderTest::new(store.clone(), store)
 }

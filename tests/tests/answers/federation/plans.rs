@@ -100,7 +100,7 @@ pub fn children() -> Vec<SpanSetStage> {
 /// Returns a plan of the contract suite, or one whose time range cuts through the traces of `spans`.
 pub fn random_plan(random: &mut Random, spans: &[Span]) -> QueryPlan {
     let general = contract_suite::random_plan(random);
-    if general.shape != QueryShape::Calls && random.chance(35) {
+    if random.chance(35) {
         return QueryPlan {
             tenant: TENANT,
             ..general

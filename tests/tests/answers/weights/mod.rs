@@ -369,7 +369,7 @@ async fn downsampled_partition_is_marked_as_estimated_even_without_weights() {
 }
 
 #[test]
-fn query_request_tells_the_node_about_weight_support_and_row_counting() {
+fn query_request_tells_the_node_about_row_counting() {
     let query = NodeQuery {
         plan: QueryPlan::traces_by_id(TenantId::default(), Vec::new()),
         version: 1,
@@ -378,19 +378,14 @@ fn query_request_tells_the_node_about_weight_support_and_row_counting() {
     };
     let memory = Arc::new(QueryMemoryPool::new(1 << 20, 1 << 20, 1, "--flag", None));
     let caller_context = QueryContext::unlimited();
-    let on_node = |schema, context: &QueryContext| {
-        let request = messages::query_to_proto(&query, schema, context).unwrap();
+    let on_node = |context: &QueryContext| {
+        let request = messages::query_to_proto(&query, WireSchema::V5, context).unwrap();
         messages::query_from_proto(&request, &memory).unwrap().2
     };
-    let all = [WireSchema::V1, WireSchema::V2, WireSchema::V3];
-    assert_eq!(
-        all.map(|schema| on_node(schema, &caller_context).are_weights_forbidden()),
-        [true, true, false]
-    );
-    assert!(!on_node(WireSchema::V3, &caller_context).counts_rows());
+    assert!(!on_node(&caller_context).counts_rows());
     let counting = caller_context.with_hints(PlanHints {
         counts_rows: true,
         ..PlanHints::default()
     });
-    assert!(on_node(WireSchema::V3, &counting).counts_rows());
+    assert!(on_node(&counting).counts_rows());
 }

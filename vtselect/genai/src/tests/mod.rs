@@ -11,7 +11,7 @@ use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use common_model::value::{AttrValue, Attribute};
 use common_plan::query::eval::matches;
 use common_plan::query::{Column, Predicate, QueryPlan, SpanFilter};
-use common_plan::wire::{WireSchema, encode_plan};
+use common_plan::wire::encode_stored_plan;
 
 /// 2026-10-01
 const OCTOBER: u64 = 20_727 * NANOS_PER_DAY;
@@ -205,7 +205,7 @@ fn the_cost_expression_stays_small() {
         filter: SpanFilter::Test(Column::Computed(prices.column(GenAiField::Cost)), Predicate::Exists),
         ..QueryPlan::traces_by_id(TenantId::default(), Vec::new())
     };
-    let bytes = encode_plan(&plan, WireSchema::V3).unwrap().len();
+    let bytes = encode_stored_plan(&plan).unwrap().len();
     assert!(bytes < 24 << 10, "{bytes}");
 }
 

@@ -4,12 +4,20 @@ use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
 use common_plan::query::states::State;
 use common_plan::query::{
-    AggregateGroups, Column, FunctionKind, Predicate, QueryShape, RowOrder, RowProjection, SpanField,
+    AggregateGroups, Column, FunctionKind, GroupKeyValue, Predicate, QueryShape, RowOrder, RowProjection, SpanField,
 };
 
 use super::*;
 use crate::fields::StreamNameCache;
 use crate::{ParseContext, parse_query};
+
+fn groups_by_name(named: &[(&str, Vec<State>)]) -> AggregateGroups {
+    let mut groups = AggregateGroups::new(1, &named[0].1);
+    for (name, states) in named {
+        groups.get_or_insert(&GroupKeyValue::Text(name).to_bytes(), states);
+    }
+    groups
+}
 
 fn query(text: &str) -> LogsqlQuery {
     parse_query(text, &ParseContext::at(0)).expect(text)
@@ -247,7 +255,7 @@ fn min_and_max_of_time_use_the_start_column() {
         if let State::Extreme(extreme) = &mut state {
             extreme.update_text(&"1763000000000000001".into());
         }
-        let groups = AggregateGroups::from_string_keys([(vec!["work".into()], vec![state])]).unwrap();
+        let groups = groups_by_name(&[("work", vec![state])]);
         let mut last = String::new();
         let mut streams = StreamNameCache::new(TenantId::default());
         let result = grouping.emit_rows(groups, 1.0, &mut streams, &mut |rows| {
@@ -282,16 +290,16 @@ fn only_the_top_groups_of_a_sort_become_rows() {
             else {
                 panic!("{text}: a sort over groups")
             };
-            let group = |(name, times): (&str, u64)| {
+            let group = |(name, times): (&'static str, u64)| {
                 let mut states = grouping.query.new_states();
                 if let [State::Count(count), State::Extreme(extreme)] = states.as_mut_slice() {
                     count.add(times);
                     extreme.update_text(&name.into());
                 }
-                (vec![name.into()], states)
+                (name, states)
             };
             let groups = [("b", 9), ("a", 10), ("d", 9), ("c", 9), ("e", 1)].map(group);
-            let groups = AggregateGroups::from_string_keys(groups).unwrap();
+            let groups = groups_by_name(&groups);
             let first = grouping.top_groups(groups, sort, 1.0, &common_plan::contract::QueryContext::unlimited());
             let first = first.expect("within the limits");
             let names = (0..first.len()).flat_map(|group| first.key(group));

@@ -17,10 +17,7 @@ pub(super) fn result_bytes(result: &QueryResult) -> usize {
         QueryResult::Services(names) => names.iter().map(|name| 64 + name.len()).sum(),
         QueryResult::Operations(operations) => operations.iter().map(|operation| 64 + operation.name.len()).sum(),
         QueryResult::AttributeNames(names) => names.iter().map(|(_, name)| 64 + name.len()).sum(),
-        QueryResult::Calls { edges, .. } => edges
-            .keys()
-            .map(|edge| 128 + edge.parent.len() + edge.child.len())
-            .sum(),
+        QueryResult::Reserved(reserved) => match *reserved {},
         QueryResult::Summaries { found, .. } => found.iter().map(TraceSummary::memory_bytes).sum(),
         QueryResult::Columns { spans, .. } => spans.keys().map(column_name_bytes).sum(),
         QueryResult::Groups { groups, .. } => groups.memory_bytes(),

@@ -96,13 +96,12 @@ fn redact_scan_stats(mut result: QueryResult, hides_scan_stats: bool) -> QueryRe
     match &mut result {
         _ if !hides_scan_stats => {}
         QueryResult::Traces { stats, .. }
-        | QueryResult::Calls { stats, .. }
         | QueryResult::Rows { stats, .. }
         | QueryResult::Groups { stats, .. }
         | QueryResult::Columns { stats, .. }
         | QueryResult::Summaries { stats, .. } => *stats = ScanStats::default(),
         QueryResult::Services(_) | QueryResult::Operations(_) | QueryResult::AttributeNames(_) => {}
-        QueryResult::Inventory(_) | QueryResult::TraceIds(_) => {}
+        QueryResult::Inventory(_) | QueryResult::TraceIds(_) | QueryResult::Reserved(_) => {}
     }
     result
 }

@@ -508,12 +508,11 @@ impl PipelineInput<'_> {
 fn add_stats(total: &mut ScanStats, part: &QueryResult) {
     match part {
         QueryResult::Traces { stats, .. }
-        | QueryResult::Calls { stats, .. }
         | QueryResult::Rows { stats, .. }
         | QueryResult::Groups { stats, .. }
         | QueryResult::Columns { stats, .. }
         | QueryResult::Summaries { stats, .. } => total.add(stats),
         QueryResult::Services(_) | QueryResult::Operations(_) | QueryResult::AttributeNames(_) => {}
-        QueryResult::Inventory(_) | QueryResult::TraceIds(_) => {}
+        QueryResult::Inventory(_) | QueryResult::TraceIds(_) | QueryResult::Reserved(_) => {}
     }
 }

@@ -6,7 +6,7 @@ use super::query::LeafQuery;
 use super::stream::{self, LeafResultPart, LeafResultSender, LeafResultStream};
 use super::summaries::{PreparedSpanGroups, PreparedSummaries};
 use super::traces::{TraceFetchScope, send_traces};
-use super::{calls, catalog, columns, parts, rows, search, weights};
+use super::{catalog, columns, parts, rows, search, weights};
 use common_model::ids::TraceId;
 use common_model::span::Trace;
 use common_model::span::sampling::SamplingRules;
@@ -23,7 +23,7 @@ pub(super) fn start_local(query: LeafQuery) -> Result<QueryResultStream, QueryEr
     let results = start(query)?.map(|part| match part? {
         LeafResultPart::Decoded(result) => Ok(result),
         LeafResultPart::Encoded(part) => {
-            decode_result(&part, WireSchema::V1).map_err(|error| QueryError::Storage(error.to_string()))
+            decode_result(&part, WireSchema::V5).map_err(|error| QueryError::Storage(error.to_string()))
         }
     });
     Ok(results.boxed())
@@ -99,7 +99,6 @@ fn execute(
     compiled: CompiledShape,
 ) -> Result<(), StorageError> {
     query.context.check()?;
-    weights::check_client_supports_weights(query)?;
     weights::flag_downsampled_range(query);
     match compiled {
         CompiledShape::Direct => {}
@@ -146,16 +145,7 @@ fn execute(
         // Handled above as a `CompiledShape`.
         QueryShape::Aggregate(_) | QueryShape::Summaries(_) | QueryShape::SpanGroups(_) => Ok(()),
         QueryShape::Differences(_) | QueryShape::DifferencesOf(..) | QueryShape::DifferencesOverTime(..) => Ok(()),
-        QueryShape::Calls => {
-            let edges = calls::count_calls(query)?;
-            Ok(sender.send(
-                QueryResult::Calls {
-                    edges,
-                    stats: query.take_stats(),
-                },
-                0,
-            )?)
-        }
+        QueryShape::Reserved(reserved) => match *reserved {},
     }
 }
 

@@ -2,7 +2,7 @@
 //! and heads. Independent of any query language.
 //!
 //! `filter` evaluates a plan's filter to the set of matching rows of a *source*, which is a block or a head batch. One
-//! module per query shape then processes those rows: `search`, `traces`, `calls`, `catalog`, `columns`,
+//! module per query shape then processes those rows: `search`, `traces`, `catalog`, `columns`,
 //! `attribute_keys`, `rows`, `aggregate`, `summaries`. `group_filters` rules out blocks before they are opened, and
 //! `fragments` finds the other rows of their traces.
 //!
@@ -13,7 +13,6 @@
 
 mod aggregate;
 mod attribute_keys;
-mod calls;
 mod catalog;
 mod cold;
 mod columns;

@@ -49,7 +49,7 @@ fn required_time_range(plan: &QueryPlan) -> TimeRange {
         | QueryShape::Search { .. }
         | QueryShape::Summaries(_)
         | QueryShape::SpanGroups(_) => TimeRange::ALL,
-        QueryShape::Calls | QueryShape::ServiceGraph(_) => TimeRange::ALL,
+        QueryShape::ServiceGraph(_) | QueryShape::Reserved(_) => TimeRange::ALL,
         QueryShape::Ranking { .. } | QueryShape::Rows(_) | QueryShape::Columns | QueryShape::Aggregate(_) => plan.range,
         QueryShape::Part(_) | QueryShape::Restricted(_) => TimeRange::ALL,
         QueryShape::Usage(_) => plan.range,

@@ -148,7 +148,6 @@ pub(super) fn run_plan(plan: &QueryPlan, view: &StoreView, context: QueryContext
 pub(super) fn comparable(result: QueryResult) -> String {
     match result {
         QueryResult::Traces { found, .. } => format!("{found:#?}"),
-        QueryResult::Calls { edges, .. } => format!("{edges:#?}"),
         QueryResult::Summaries { found, .. } => format!("{found:#?}"),
         other => format!("{other:#?}"),
     }
@@ -222,22 +221,6 @@ proptest! {
     ) {
         let ids = ids.into_iter().map(|n| TraceId([n; 16])).collect();
         check(&QueryPlan::traces_by_id(TENANT, ids), &spans, layout)?;
-    }
-
-    #[test]
-    fn calls_are_counted_across_heads_and_blocks(
-        spans in spans(60).prop_map(distinct),
-        filters in proptest::collection::vec((prop_oneof![Just(SpanFilter::All), filter()], ranges()), 1..4),
-        layout in layouts(),
-        max_columns in 0..6usize,
-    ) {
-        let layout = SpanLayout { max_columns, ..layout };
-        // Span ids must be unique: with duplicates, the span chosen as parent depends on the layout.
-        let mut ids = std::collections::HashSet::new();
-        let spans: Vec<Span> = spans.into_iter().filter(|span| ids.insert((span.trace_id, span.span_id))).collect();
-        for (filter, range) in filters {
-            check(&plan(QueryShape::Calls, filter, range), &spans, layout)?;
-        }
     }
 
     #[test]
@@ -340,27 +323,6 @@ fn query_respects_its_limits() {
         run_plan(&search_all_plan(), &view, cancelled),
         Err(QueryError::Cancelled)
     ));
-}
-
-#[test]
-fn unresolved_calls_count_against_the_memory_limit() {
-    let mut spans = some_spans();
-    spans
-        .iter_mut()
-        .for_each(|span| span.parent_span_id = Some(common_model::ids::SpanId([99; 8])));
-    let view = view(&spans, DEFAULT_LAYOUT);
-    let calls = plan(QueryShape::Calls, SpanFilter::All, TimeRange::ALL);
-    let enough = QueryContext::new(Duration::from_secs(60), 1 << 20);
-    assert!(
-        matches!(run_plan(&calls, &view, enough.clone()), Ok(QueryResult::Calls { edges, .. }) if edges.is_empty())
-    );
-    assert_eq!(enough.memory_used(), 0);
-    let small = QueryContext::new(Duration::from_secs(60), 1_000);
-    assert!(matches!(
-        run_plan(&calls, &view, small.clone()),
-        Err(QueryError::OverBudget { .. })
-    ));
-    assert_eq!(small.memory_used(), 0, "a failed plan releases its reservations");
 }
 
 #[test]

@@ -7,16 +7,13 @@ mod sampling;
 mod tests;
 
 use super::query::LeafQuery;
-use super::scan;
 use common_model::span::sampling::SamplingSigns;
 use common_model::span::weight;
-use common_plan::contract::{Estimate, QueryContext, QueryError};
+use common_plan::contract::{Estimate, QueryContext};
 use common_plan::query::Column;
 use common_plan::query::QueryShape;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
-use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::rows::{LoadedColumn, LoadedValues, RowSet, RowSource};
 
@@ -311,36 +308,4 @@ fn downsampled_rows(source: &mut dyn RowSource, selected: &RowSet) -> Result<Vec
         .filter(|(_, row)| selected.contains(*row))
         .map(|(index, row)| (row, weight(index)));
     Ok(weighted.filter(|(_, weight)| *weight > 1).collect())
-}
-
-/// Fails if the requesting node does not support weights and would receive weighted spans to count. Such a node
-/// never extrapolates, so only the weights of downsampling matter.
-pub(super) fn check_client_supports_weights(query: &Arc<LeafQuery>) -> Result<(), StorageError> {
-    if !query.context.are_weights_forbidden() || !may_be_counted(&query.plan.shape) {
-        return Ok(());
-    }
-    scan::for_each(query, scan::candidate_sources(query)?, |query, reader| {
-        let source = reader.source();
-        if source.has_weights()
-            && let Some(matching) = query
-                .filter
-                .select(source, query.tenant(), &[query.start_time_bound()])?
-            && !downsampled_rows(source, &matching)?.is_empty()
-        {
-            return Err(QueryError::Invalid(WEIGHTS_UNSUPPORTED_MESSAGE.to_owned()).into());
-        }
-        Ok(ControlFlow::Continue(()))
-    })
-}
-
-const WEIGHTS_UNSUPPORTED_MESSAGE: &str = "some of these spans are in a downsampled partition and have sampling weights, which this \
-    release of vtselect does not support: upgrade vtselect, or query a later time range";
-
-fn may_be_counted(shape: &QueryShape) -> bool {
-    match shape {
-        // During rebalancing, vtselect requests all traces and groups their spans itself.
-        QueryShape::Ranking { limit, .. } | QueryShape::Search { limit, .. } => *limit == usize::MAX,
-        QueryShape::Part(_) => false,
-        shape => !shape.is_interactive(),
-    }
 }

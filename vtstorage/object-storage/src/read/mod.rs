@@ -248,8 +248,7 @@ impl BucketStore {
             pool: is_cold.then(|| self.reader.pool.clone()),
         };
         // With many traces, these shapes search all blocks for the traces' other spans instead of using the index.
-        let searches_all =
-            plan.shape.needs_whole_traces() || matches!(plan.shape, QueryShape::Calls | QueryShape::Part(_));
+        let searches_all = plan.shape.needs_whole_traces() || matches!(plan.shape, QueryShape::Part(_));
         // A rollup is used only if all of its blocks are in the view, including those outside the time range.
         let needs_all = searches_all || matches!(plan.shape, QueryShape::Aggregate(_));
         match &plan.shape {

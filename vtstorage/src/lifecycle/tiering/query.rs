@@ -98,9 +98,8 @@ impl ColdReadScope {
     fn for_shape(shape: &QueryShape) -> Self {
         match shape {
             QueryShape::TracesById(_) | QueryShape::Search { .. } | QueryShape::Catalog(_) => Self::ByIndex,
-            QueryShape::Summaries(_) | QueryShape::SpanGroups(_) | QueryShape::Calls | QueryShape::ServiceGraph(_) => {
-                Self::WholeTraces
-            }
+            QueryShape::Reserved(reserved) => match *reserved {},
+            QueryShape::Summaries(_) | QueryShape::SpanGroups(_) | QueryShape::ServiceGraph(_) => Self::WholeTraces,
             QueryShape::Ranking { .. } | QueryShape::Rows(_) | QueryShape::Columns | QueryShape::Aggregate(_) => {
                 Self::InRange
             }

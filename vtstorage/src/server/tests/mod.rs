@@ -343,7 +343,7 @@ async fn node_is_only_queried_in_a_schema_that_it_supports() {
         matches!(&rejected, Err(QueryError::Unsupported(reason)) if reason.contains("release 1.2.3")),
         "{rejected:?}"
     );
-    *fake.schemas.lock() = vec![1, 77];
+    *fake.schemas.lock() = vec![5, 77];
     assert_eq!(collect_results(&node).await.len(), 1);
 }
 
@@ -446,7 +446,7 @@ async fn large_results_arrive_intact() {
         NodeResponsePart::Part(services_result(3)),
         NodeResponsePart::End { in_sync: false },
     ];
-    let encoded = common_server::rpc::result_frames::frames(parts[0].clone(), WireSchema::V1).unwrap();
+    let encoded = common_server::rpc::result_frames::frames(parts[0].clone(), WireSchema::V5).unwrap();
     assert!(encoded.iter().map(|frame| frame.data.len()).sum::<usize>() > 4 << 20);
     assert!(encoded[0].length > 20 << 20);
     let fake = FakeStorageNode::with_results(parts.iter().cloned().map(Ok).collect());

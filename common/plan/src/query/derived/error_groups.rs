@@ -1,19 +1,18 @@
 //! The columns by which stores group failures. Grouping by the error itself would take a group per failure if messages
 //! contain ids.
 
-use super::{DerivedField, error, is_failed};
+use super::{error, is_failed};
 use crate::query::number_patterns::collapse_numbers;
 use crate::query::{Column, ColumnAccess, ComputedColumn, EventField, SpanExpr};
 use common_model::value::AttrValue;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// A column that is computed from the [error](error()) of a span. Storage nodes of release 0.5 return the error itself
-/// in its place.
+/// A column that is computed from the [error](error()) of a span.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ErrorColumn {
     /// See [`error_pattern`].
     Pattern,
-    /// See [`error_hash`]. Every failed span has one.
+    /// A hash of the error. Every failed span has one.
     Hash,
 }
 
@@ -32,8 +31,8 @@ impl ErrorColumn {
     }
 
     pub fn column(self) -> Column {
-        let fallback = SpanExpr::Column(DerivedField::Error.column());
-        Column::Computed(ComputedColumn::new(self.name(), fallback))
+        // The name selects the evaluation, so the column needs no expression.
+        Column::Computed(ComputedColumn::new(self.name(), SpanExpr::Any(Vec::new())))
     }
 
     pub(crate) fn value(self, span: &dyn ColumnAccess) -> Option<AttrValue> {
@@ -55,7 +54,7 @@ pub fn error_pattern(error: &str) -> String {
 }
 
 /// Returns a short hash. The errors of a group differ if its least and its greatest hash do.
-pub fn error_hash(error: &str) -> i64 {
+fn error_hash(error: &str) -> i64 {
     (xxh3_64(error.as_bytes()) >> 36).cast_signed()
 }
 

@@ -13,7 +13,7 @@ mod statement;
 mod tests;
 
 pub use error::{HTTP_STATUS_KEYS, error, exception, http_status, status_code};
-pub use error_groups::{ErrorColumn, error_hash, error_pattern, exception_type_column};
+pub use error_groups::{ErrorColumn, error_pattern, exception_type_column};
 pub use operation::{operation, route, statement};
 pub use outcome::{Outcome, failed_filter, is_failed, status_filter};
 pub use peer::{destination, peer};

@@ -114,7 +114,8 @@ pub(super) fn inputs() -> Vec<Column> {
     keys.map(Column::span).collect()
 }
 
-/// Returns the expression for nodes of earlier releases, which do not know the field.
+/// Returns the expression for a federation member that does not know the field. The protocol does not reveal such a
+/// member, and without an expression it would silently report no failures.
 pub(super) fn expression() -> SpanExpr {
     let name = |outcome: Outcome| SpanExpr::Value(outcome.name().into());
     let when = |condition: SpanFilter, outcome: Outcome| SpanExpr::When(Box::new((condition, name(outcome))));
@@ -122,7 +123,7 @@ pub(super) fn expression() -> SpanExpr {
         when(has_failed(), Outcome::Failed),
         when(is_rejected(), Outcome::Refused),
         name(Outcome::Ok),
-        // This is never reached. But they evaluate a column only for spans that have one of its attributes.
+        // This is never reached. But it evaluates a column only for spans that have one of its attributes.
         Column::service().into(),
     ])
 }

@@ -1,8 +1,7 @@
 //! Grouping by string form, for query languages that have only strings: a number and its string form belong to one
-//! group. Nodes of the first release also send groups in this form.
+//! group.
 
 use super::{AggregateGroups, GroupKeyValue, keys::KeyTable};
-use crate::query::states::{SharedStr, State, StateList, StateMismatch};
 
 /// Returns a bit for the type of a value. Values of different types may have the same string form, but distinct values
 /// of one type never do.
@@ -20,30 +19,6 @@ fn type_bit(value: GroupKeyValue<'_>) -> u8 {
 }
 
 impl AggregateGroups {
-    /// Builds groups from string keys and their states.
-    ///
-    /// # Errors
-    /// Fails if the groups differ in key width or in the types of their states.
-    pub fn from_string_keys(
-        groups: impl IntoIterator<Item = (Vec<SharedStr>, Vec<State>)>,
-    ) -> Result<Self, StateMismatch> {
-        let mut result: Option<Self> = None;
-        let mut key = Vec::new();
-        for (texts, states) in groups {
-            let result = result.get_or_insert_with(|| Self::new(texts.len(), &states));
-            if (texts.len(), states.len()) != (result.key_width, result.states.len()) {
-                return Err(StateMismatch);
-            }
-            key.clear();
-            texts.iter().for_each(|text| from_string_form(text).write(&mut key));
-            let group = result.keys.get_or_insert(&key);
-            for (list, state) in result.states.iter_mut().zip(states) {
-                list.merge(StateList::of(state), &[group])?;
-            }
-        }
-        Ok(result.unwrap_or_default())
-    }
-
     /// Merges the groups whose keys have the same string form.
     pub fn merge_by_string_form(mut self) -> Self {
         let mut type_bits = vec![0u8; self.key_width];

@@ -86,8 +86,8 @@ fn select_returns_the_requested_groups() {
 #[test]
 fn results_of_different_functions_do_not_merge() {
     let mut counts = groups(&[(1, false, 1)]);
-    let other = AggregateGroups::from_string_keys([(vec!["1".into()], vec![Count::default().into()])]).unwrap();
+    let states = [Count::default().into()];
+    let mut other = AggregateGroups::new(1, &states);
+    other.get_or_insert(&GroupKeyValue::Text("1").to_bytes(), &states);
     assert_eq!(counts.merge(other), Err(StateMismatch));
-    let rows = |texts: &[&str]| (texts.iter().map(|text| (*text).into()).collect(), Vec::new());
-    assert!(AggregateGroups::from_string_keys([rows(&["a"]), rows(&["a", "b"])]).is_err());
 }

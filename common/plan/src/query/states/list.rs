@@ -42,13 +42,6 @@ macro_rules! state_lists {
                 }
             }
 
-            /// Creates a list that holds a single state.
-            pub fn of(state: State) -> Self {
-                match state {
-                    $(State::$kind(state) => Self::$kind(vec![state]),)+
-                }
-            }
-
             /// Returns the number of states.
             pub fn len(&self) -> usize {
                 match self {

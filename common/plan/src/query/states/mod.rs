@@ -108,7 +108,6 @@ macro_rules! states {
         )+
 
         list::state_lists! { $($kind)+ }
-        numbered! { State { $($kind = $number)+ } }
         numbered! { StateList { $($kind = $number)+ } }
     };
 }

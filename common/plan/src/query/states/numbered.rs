@@ -1,5 +1,4 @@
-//! Wire format of aggregation states. Each state type keeps the number that it has had since the first release. The
-//! gaps stay unused: earlier releases had state types there that were never sent.
+//! Wire format of aggregation states. Each state type has a fixed number, and the gaps stay unused.
 
 /// Implements serialization of an enum as its variant's number followed by its content.
 macro_rules! numbered {

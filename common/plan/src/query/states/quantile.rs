@@ -32,7 +32,7 @@ pub struct Quantile {
     text_bytes: usize,
     /// Holds all non-empty values once there are too many to store exactly.
     spilled: Option<Box<ApproximateDistribution>>,
-    /// Always `None`. Earlier releases have a field here that is never sent to them with a value.
+    /// Always `None`. The wire schema has a field here.
     reserved: Option<()>,
 }
 

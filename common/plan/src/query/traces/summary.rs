@@ -128,8 +128,7 @@ impl TraceSummary {
 impl SummariesQuery {
     /// Makes the summaries count every [failed](Outcome) span as an error, whatever its status.
     ///
-    /// The wire schema has no field for this, so the request is a last column. Nodes of earlier releases return that
-    /// column too, but count by the status.
+    /// The wire schema has no field for this, so the request is a last column.
     #[must_use]
     pub fn counting_failures(mut self) -> Self {
         self.columns.push(failure_marker());

@@ -30,19 +30,17 @@ fn service_graph_plans_round_trip() {
         shape: QueryShape::ServiceGraph(query),
         ..QueryPlan::traces_by_id(TenantId::new(3, 4), Vec::new())
     };
-    let bytes = encode_plan(&plan, WireSchema::V2).unwrap();
+    let bytes = encode_plan(&plan, WireSchema::V5).unwrap();
     golden::assert_bytes_match("plans-v2.txt", "service graph", &bytes);
-    assert_eq!(decode_plan(&bytes, WireSchema::V2).unwrap(), plan);
-    assert_eq!(WireSchema::for_plan(&plan, &[1]), None);
+    assert_eq!(decode_plan(&bytes, WireSchema::V5).unwrap(), plan);
 }
 
 #[test]
-fn wait_times_and_addresses_require_schema_v3() {
+fn wait_times_and_addresses_round_trip() {
     let plan = |query| QueryPlan {
         shape: QueryShape::ServiceGraph(query),
         ..QueryPlan::traces_by_id(TenantId::new(3, 4), Vec::new())
     };
-    // The golden plan has the keys and functions that the release with this schema requested.
     let mut query = ServiceGraphQuery::details();
     let client_key = |key: &str| CallKey {
         side: CallSide::Client,
@@ -56,12 +54,7 @@ fn wait_times_and_addresses_require_schema_v3() {
         .functions
         .retain(|function| *function != CallFunction::Times(CallSide::Client));
     let details = plan(query);
-    let bytes = encode_plan(&details, WireSchema::V3).unwrap();
+    let bytes = encode_plan(&details, WireSchema::V5).unwrap();
     golden::assert_bytes_match("plans-v3.txt", "service graph with waits and addresses", &bytes);
-    assert_eq!(decode_plan(&bytes, WireSchema::V3).unwrap(), details);
-    assert_eq!(WireSchema::for_plan(&details, &[1, 2]), None);
-    assert_eq!(
-        WireSchema::for_plan(&plan(ServiceGraphQuery::summary()), &[1, 2]),
-        Some(WireSchema::V2)
-    );
+    assert_eq!(decode_plan(&bytes, WireSchema::V5).unwrap(), details);
 }

@@ -108,17 +108,6 @@ fn a_step_of_a_series_takes_two_bytes_and_its_state() {
 }
 
 #[test]
-fn earlier_schemas_keep_the_serde_form() {
-    let sent = chart("GET /api/", 5, 20);
-    for schema in [WireSchema::V2, WireSchema::V3, WireSchema::V4] {
-        assert_eq!(
-            encode_result(&sent, schema).unwrap(),
-            postcard::to_stdvec(&sent).unwrap()
-        );
-    }
-}
-
-#[test]
 fn keys_with_a_large_dictionary_keep_the_serde_form() {
     let first_byte = |series| encode_result(&chart(&"x".repeat(5_000), series, 1), WireSchema::V5).unwrap()[0];
     assert_eq!(first_byte(100), GROUP_COLUMNS_TAG);

@@ -137,15 +137,16 @@ fn debug_eq<T: std::fmt::Debug>(a: &T, b: &T) -> bool {
     format!("{a:?}") == format!("{b:?}")
 }
 
-/// Sends a result from an old node to a new one, and then on to another new node.
 fn round_trip(result: &QueryResult) -> QueryResult {
-    let send = |result: &QueryResult, schema| decode_result(&encode_result(result, schema).unwrap(), schema).unwrap();
-    send(&send(result, WireSchema::V1), WireSchema::V2)
+    decode_result(&encode_result(result, WireSchema::V5).unwrap(), WireSchema::V5).unwrap()
 }
 
 /// Returns a single group with a string key.
 fn group(state: State) -> AggregateGroups {
-    AggregateGroups::from_string_keys([(vec![SharedStr::from("key")], vec![state])]).unwrap()
+    let states = [state];
+    let mut groups = AggregateGroups::new(1, &states);
+    groups.get_or_insert(&GroupKeyValue::Text("key").to_bytes(), &states);
+    groups
 }
 
 fn stats() -> ScanStats {
@@ -178,21 +179,19 @@ proptest! {
         changes in proptest::collection::vec((any::<proptest::sample::Index>(), any::<u8>()), 1..4),
     ) {
         let result = QueryResult::Rows { parts: vec![ResultRowBatch::Spans(spans)], stats: stats() };
-        let mut bytes = encode_result(&result, WireSchema::V1).unwrap();
+        let mut bytes = encode_result(&result, WireSchema::V5).unwrap();
         for (place, byte) in changes {
             let place = place.index(bytes.len());
             bytes[place] = byte;
         }
-        let _ = decode_result(&bytes, WireSchema::V1);
-        let _ = decode_plan(&bytes, WireSchema::V1);
+        let _ = decode_result(&bytes, WireSchema::V5);
+        let _ = decode_plan(&bytes, WireSchema::V5);
     }
 
     #[test]
     fn any_bytes_give_no_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
-        for schema in [WireSchema::V1, WireSchema::V2, WireSchema::V5] {
-            let _ = decode_result(&bytes, schema);
-            let _ = decode_plan(&bytes, schema);
-        }
+        let _ = decode_result(&bytes, WireSchema::V5);
+        let _ = decode_plan(&bytes, WireSchema::V5);
     }
 
     #[test]
@@ -252,9 +251,9 @@ fn states(values: &[(String, i32)], many: bool) -> Vec<State> {
 
 #[test]
 fn trailing_bytes_after_a_result_are_rejected() {
-    let mut bytes = encode_result(&QueryResult::Services(["a".into()].into()), WireSchema::V1).unwrap();
+    let mut bytes = encode_result(&QueryResult::Services(["a".into()].into()), WireSchema::V5).unwrap();
     bytes.push(0);
-    assert_eq!(decode_result(&bytes, WireSchema::V1), Err(WireError::TrailingBytes(1)));
+    assert_eq!(decode_result(&bytes, WireSchema::V5), Err(WireError::TrailingBytes(1)));
 }
 
 /// Corrupts an encoded quantile sketch so that one bucket index is far out of range.
@@ -262,7 +261,7 @@ fn trailing_bytes_after_a_result_are_rejected() {
 fn sketch_with_an_out_of_range_bucket_is_rejected() {
     let mut quantile = Quantile::default();
     quantile.update_i64s(&[1; 10_001]);
-    let bytes = postcard::to_stdvec(&State::from(quantile)).unwrap();
+    let bytes = postcard::to_stdvec(&quantile).unwrap();
     let first = ((1.0f64).to_bits() >> 45) as usize;
     let encoded = postcard::to_stdvec(&first).unwrap();
     let offset = bytes.windows(encoded.len()).position(|w| *w == *encoded).unwrap();
@@ -271,8 +270,8 @@ fn sketch_with_an_out_of_range_bucket_is_rejected() {
         offset..offset + encoded.len(),
         postcard::to_stdvec(&(usize::MAX / 2)).unwrap(),
     );
-    assert!(postcard::from_bytes::<State>(&bytes).is_ok());
-    assert!(postcard::from_bytes::<State>(&far).is_err());
+    assert!(postcard::from_bytes::<Quantile>(&bytes).is_ok());
+    assert!(postcard::from_bytes::<Quantile>(&far).is_err());
 }
 
 #[test]
@@ -296,10 +295,10 @@ fn shared_resource_is_sent_once_and_shared_after_decoding() {
         parts: vec![ResultRowBatch::Spans(spans)],
         stats: ScanStats::default(),
     };
-    let bytes = encode_result(&result, WireSchema::V1).unwrap();
+    let bytes = encode_result(&result, WireSchema::V5).unwrap();
     let text = b"a long name of a service";
     assert_eq!(bytes.windows(text.len()).filter(|w| w == text).count(), 1);
-    let Ok(QueryResult::Rows { parts, .. }) = decode_result(&bytes, WireSchema::V1) else {
+    let Ok(QueryResult::Rows { parts, .. }) = decode_result(&bytes, WireSchema::V5) else {
         panic!("expected rows")
     };
     let [ResultRowBatch::Spans(spans)] = parts.as_slice() else {

@@ -43,10 +43,9 @@ fn plans_for_parts_require_schema_v4() {
             shape,
             ..QueryPlan::traces_by_id(TenantId::new(3, 4), Vec::new())
         };
-        let bytes = encode_plan(&plan, WireSchema::V4).unwrap();
+        let bytes = encode_plan(&plan, WireSchema::V5).unwrap();
         golden::assert_bytes_match("plans-v4.txt", name, &bytes);
-        assert_eq!(decode_plan(&bytes, WireSchema::V4).unwrap(), plan);
-        assert_eq!(WireSchema::for_plan(&plan, &[1, 2, 3]), None);
+        assert_eq!(decode_plan(&bytes, WireSchema::V5).unwrap(), plan);
     }
 }
 
@@ -62,8 +61,8 @@ fn results_for_parts_round_trip() {
         ("inventory", QueryResult::Inventory(inventory)),
         ("trace ids", QueryResult::TraceIds(vec![TRACE])),
     ] {
-        let bytes = encode_result(&result, WireSchema::V4).unwrap();
+        let bytes = encode_result(&result, WireSchema::V5).unwrap();
         golden::assert_bytes_match("answers-v4.txt", name, &bytes);
-        assert_eq!(decode_result(&bytes, WireSchema::V4).unwrap(), result);
+        assert_eq!(decode_result(&bytes, WireSchema::V5).unwrap(), result);
     }
 }

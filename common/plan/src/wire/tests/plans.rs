@@ -146,10 +146,6 @@ fn aggregate() -> AggregateQuery {
         FunctionKind::Min,
         FunctionKind::Max,
         FunctionKind::Quantile { at: vec![0.5] },
-        FunctionKind::QuantileOfPart {
-            at: vec![0.5],
-            exact: 7,
-        },
         FunctionKind::SumLen,
     ];
     let key = |size| GroupKey {
@@ -188,7 +184,6 @@ fn shapes() -> Vec<QueryShape> {
             kind: Some(SpanKind(77)),
         }),
         QueryShape::Catalog(CatalogQuery::AttributeNames),
-        QueryShape::Calls,
         rows(RowProjection::Spans, RowOrder::Any),
         rows(RowProjection::Spans, RowOrder::Newest),
         rows(
@@ -210,9 +205,9 @@ fn shapes() -> Vec<QueryShape> {
 #[test]
 fn plans_round_trip() {
     let check = |name: String, plan: QueryPlan| {
-        let bytes = encode_plan(&plan, WireSchema::V1).unwrap();
+        let bytes = encode_plan(&plan, WireSchema::V5).unwrap();
         golden::assert_bytes_match(GOLDEN_FILE, &name, &bytes);
-        let received = decode_plan(&bytes, WireSchema::V1).unwrap();
+        let received = decode_plan(&bytes, WireSchema::V5).unwrap();
         assert_eq!(received, plan);
         assert!(debug_eq(&received, &plan));
     };
@@ -220,7 +215,7 @@ fn plans_round_trip() {
         check(format!("shape {index}"), plan(SpanFilter::All, shape));
     }
     for (index, filter) in filters().into_iter().enumerate() {
-        check(format!("filter {index}"), plan(filter, QueryShape::Calls));
+        check(format!("filter {index}"), plan(filter, QueryShape::Columns));
     }
 }
 
@@ -239,10 +234,10 @@ fn regular_expressions_keep_their_meaning_after_a_round_trip() {
 fn a_regular_expression_that_does_not_compile_is_an_error() {
     let regexp = TextFilter::Regexp(FilterRegexp::unanchored("abcd").unwrap());
     let filter = SpanFilter::Test(Column::service(), Predicate::Field(regexp));
-    let mut bytes = encode_plan(&plan(filter, QueryShape::Calls), WireSchema::V1).unwrap();
+    let mut bytes = encode_plan(&plan(filter, QueryShape::Columns), WireSchema::V5).unwrap();
     let index = bytes.windows(4).position(|four| four == b"abcd").unwrap();
     bytes[index] = b'(';
-    assert!(matches!(decode_plan(&bytes, WireSchema::V1), Err(WireError::Decode(_))));
+    assert!(matches!(decode_plan(&bytes, WireSchema::V5), Err(WireError::Decode(_))));
 }
 
 #[test]
@@ -252,10 +247,10 @@ fn deep_nesting_is_rejected_before_the_stack_overflows() {
         for _ in 0..levels {
             filter = SpanFilter::Not(Box::new(filter));
         }
-        let bytes = encode_plan(&plan(filter.clone(), QueryShape::Calls), WireSchema::V1).unwrap();
+        let bytes = encode_plan(&plan(filter.clone(), QueryShape::Columns), WireSchema::V5).unwrap();
         // Dropping the filter uses less stack than decoding it.
         drop(filter);
-        decode_plan(&bytes, WireSchema::V1)
+        decode_plan(&bytes, WireSchema::V5)
     };
     let small_stack = std::thread::Builder::new().stack_size(2 << 20);
     let outcomes = small_stack.spawn(move || (nested(depth::MAX_DEPTH), nested(depth::MAX_DEPTH + 1)));
@@ -263,9 +258,16 @@ fn deep_nesting_is_rejected_before_the_stack_overflows() {
     assert!(allowed.is_ok());
     assert!(matches!(rejected, Err(WireError::Decode(_))), "{rejected:?}");
     // The depth counter is restored after an error.
-    let calls = plan(SpanFilter::All, QueryShape::Calls);
+    let shallow = plan(SpanFilter::All, QueryShape::Columns);
     assert_eq!(
-        decode_plan(&encode_plan(&calls, WireSchema::V1).unwrap(), WireSchema::V1),
-        Ok(calls)
+        decode_plan(&encode_plan(&shallow, WireSchema::V5).unwrap(), WireSchema::V5),
+        Ok(shallow)
     );
+}
+
+#[test]
+fn a_reserved_shape_is_rejected() {
+    let mut bytes = encode_plan(&plan(SpanFilter::All, QueryShape::Columns), WireSchema::V5).unwrap();
+    *bytes.last_mut().unwrap() = 3;
+    assert!(matches!(decode_plan(&bytes, WireSchema::V5), Err(WireError::Decode(_))));
 }

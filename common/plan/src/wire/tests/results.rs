@@ -1,20 +1,18 @@
-//! Tests that results round-trip and are encoded as in earlier releases.
+//! Tests that results round-trip and are encoded as in the last release.
 
 use super::*;
 use common_testing::golden;
 
-/// Checks a result against the golden file of each schema that changed its encoding. In the other schemas it must be
-/// encoded as in the previous one.
+/// Checks a result against its golden file. For groups, that has the serde form, which large keys are sent in.
 fn check(name: &str, result: &QueryResult) {
-    let first = encode_result(result, WireSchema::V1).unwrap();
-    golden::assert_bytes_match("answers-v1.txt", name, &first);
-    let second = encode_result(result, WireSchema::V2).unwrap();
+    let serde_form = postcard::to_stdvec(result).unwrap();
+    let sent = encode_result(result, WireSchema::V5).unwrap();
     match result {
-        QueryResult::Groups { .. } => golden::assert_bytes_match("groups-v2.txt", name, &second),
-        _ => assert_eq!(first, second, "{name}"),
+        QueryResult::Groups { .. } => golden::assert_bytes_match("groups-v2.txt", name, &serde_form),
+        _ => golden::assert_bytes_match("answers-v1.txt", name, &sent),
     }
-    for (bytes, schema) in [(first, WireSchema::V1), (second, WireSchema::V2)] {
-        let received = decode_result(&bytes, schema).unwrap();
+    for bytes in [serde_form, sent] {
+        let received = decode_result(&bytes, WireSchema::V5).unwrap();
         // The debug comparison handles NaNs.
         assert!(
             debug_eq(&received, result) || received == *result,
@@ -52,10 +50,8 @@ fn each_kind_of_result_round_trips() {
         name: "GET".into(),
         kind: SpanKind::SERVER,
     };
-    let edge = CallEdge {
-        parent: "a".into(),
-        child: "b".into(),
-    };
+    let mut keyless = AggregateGroups::new(0, &[]);
+    keyless.get_or_insert(&[], &[]);
     let levels = [AttrLevel::Resource, AttrLevel::Scope, AttrLevel::Span];
     let full = super::traces::full();
     let found = RankedTrace {
@@ -73,16 +69,12 @@ fn each_kind_of_result_round_trips() {
         QueryResult::Services(["a".into(), "b".into()].into()),
         QueryResult::Operations([operation].into()),
         QueryResult::AttributeNames(levels.map(|level| (level, "k".into())).into()),
-        QueryResult::Calls {
-            edges: [(edge, 7)].into(),
-            stats: stats(),
-        },
         QueryResult::Rows {
             parts: vec![ResultRowBatch::Spans(vec![full]), ResultRowBatch::Columns(columns())],
             stats: stats(),
         },
         QueryResult::Groups {
-            groups: AggregateGroups::from_string_keys([(Vec::new(), Vec::new())]).unwrap(),
+            groups: keyless,
             stats: stats(),
         },
         QueryResult::Columns {
@@ -90,7 +82,8 @@ fn each_kind_of_result_round_trips() {
             stats: stats(),
         },
     ];
-    for (index, result) in results.iter().enumerate() {
+    // Each is named after its variant, and variant 4 is reserved.
+    for (index, result) in [0, 1, 2, 3, 5, 6, 7].into_iter().zip(&results) {
         check(&format!("answer {index}"), result);
     }
 }
@@ -110,7 +103,7 @@ fn each_kind_of_state_round_trips() {
 }
 
 #[test]
-fn typed_keys_round_trip_and_become_strings_for_old_nodes() {
+fn typed_keys_round_trip() {
     let values = [
         GroupKeyValue::Missing,
         GroupKeyValue::Text("200"),
@@ -133,24 +126,7 @@ fn typed_keys_round_trip_and_become_strings_for_old_nodes() {
         groups.get_or_insert(&key, &initial_states);
     }
     let result = QueryResult::Groups { groups, stats: stats() };
-    let bytes = encode_result(&result, WireSchema::V2).unwrap();
-    golden::assert_bytes_match("groups-v2.txt", "keys", &bytes);
-    assert_eq!(decode_result(&bytes, WireSchema::V2).unwrap(), result);
-
-    let sent = encode_result(&result, WireSchema::V1).unwrap();
-    let QueryResult::Groups { groups, .. } = decode_result(&sent, WireSchema::V1).unwrap() else {
-        panic!("expected groups")
-    };
-    let counted = |group| {
-        let texts: Vec<String> = groups.key(group).map(|value| value.text().into_owned()).collect();
-        (texts.concat(), groups.group_states(group))
-    };
-    let mut two = Count::default();
-    two.add(2);
-    assert_eq!(groups.len(), values.len() - 1);
-    let found: Vec<(String, Vec<State>)> = (0..groups.len()).map(counted).collect();
-    assert!(found.contains(&("200".to_owned(), vec![two.into()])), "{found:?}");
-    assert!(found.contains(&("-".to_owned(), initial_states.to_vec())), "{found:?}");
+    check("keys", &result);
 }
 
 #[test]
@@ -162,9 +138,7 @@ fn picked_spans_round_trip() {
         groups: group(picked.into()),
         stats: stats(),
     };
-    let bytes = encode_result(&result, WireSchema::V2).unwrap();
-    golden::assert_bytes_match("groups-v2.txt", "picked span", &bytes);
-    assert_eq!(decode_result(&bytes, WireSchema::V2).unwrap(), result);
+    check("picked span", &result);
 }
 
 #[test]
@@ -172,7 +146,7 @@ fn groups_with_invalid_lengths_are_rejected() {
     let decode_groups = |width: usize, len: usize, keys: &[u8]| {
         let states: Vec<u8> = Vec::new();
         let fields = (6u8, width, len, crate::wire::raw::RawBytes(keys), states, stats());
-        decode_result(&postcard::to_stdvec(&fields).unwrap(), WireSchema::V2)
+        decode_result(&postcard::to_stdvec(&fields).unwrap(), WireSchema::V5)
     };
     assert!(decode_groups(0, 1, &[]).is_ok() && decode_groups(1, 2, &[0, 4]).is_ok());
     for (width, len, keys) in [

@@ -124,10 +124,9 @@ fn plans_round_trip() {
             shape,
             ..QueryPlan::traces_by_id(TenantId::new(3, 4), Vec::new())
         };
-        let bytes = encode_plan(&plan, WireSchema::V2).unwrap();
+        let bytes = encode_plan(&plan, WireSchema::V5).unwrap();
         golden::assert_bytes_match(GOLDEN_PLANS_FILE, &name, &bytes);
-        assert_eq!(decode_plan(&bytes, WireSchema::V2).unwrap(), plan);
-        assert_eq!(WireSchema::for_plan(&plan, &[1]), None, "{name}");
+        assert_eq!(decode_plan(&bytes, WireSchema::V5).unwrap(), plan);
     };
     for (index, filter) in filters().into_iter().enumerate() {
         check(format!("filter {index}"), filter, QueryShape::Columns);
@@ -221,13 +220,13 @@ fn summaries_round_trip() {
         found: vec![summary, TraceSummary::default()],
         stats: stats(),
     };
-    let bytes = encode_result(&result, WireSchema::V2).unwrap();
+    let bytes = encode_result(&result, WireSchema::V5).unwrap();
     golden::assert_bytes_match(GOLDEN_RESULTS_FILE, "summaries", &bytes);
-    assert_eq!(decode_result(&bytes, WireSchema::V2).unwrap(), result);
+    assert_eq!(decode_result(&bytes, WireSchema::V5).unwrap(), result);
 }
 
 #[test]
-fn usage_queries_require_schema_v3() {
+fn usage_queries_round_trip() {
     use crate::query::usage::{SpanUsageQuery, UsageQuery};
     let span_usage = UsageQuery::Spans(SpanUsageQuery {
         by_part: true,
@@ -239,15 +238,14 @@ fn usage_queries_require_schema_v3() {
             shape: QueryShape::Usage(query),
             ..QueryPlan::traces_by_id(TenantId::new(3, 4), Vec::new())
         };
-        let bytes = encode_plan(&plan, WireSchema::V3).unwrap();
+        let bytes = encode_plan(&plan, WireSchema::V5).unwrap();
         golden::assert_bytes_match("plans-v3.txt", name, &bytes);
-        assert_eq!(decode_plan(&bytes, WireSchema::V3).unwrap(), plan);
-        assert_eq!(WireSchema::for_plan(&plan, &[1, 2]), None);
+        assert_eq!(decode_plan(&bytes, WireSchema::V5).unwrap(), plan);
     }
 }
 
 #[test]
-fn differences_over_time_require_schema_v3() {
+fn differences_over_time_round_trip() {
     let size = BucketSize::Week;
     let selection = SpanFilter::None;
     let time = Some(BucketSpec { size, offset: 1.0 });
@@ -255,8 +253,7 @@ fn differences_over_time_require_schema_v3() {
         shape: QueryShape::DifferencesOverTime(DifferencesQuery { selection, time }, 10),
         ..QueryPlan::traces_by_id(TenantId::new(3, 4), Vec::new())
     };
-    let bytes = encode_plan(&plan, WireSchema::V3).unwrap();
+    let bytes = encode_plan(&plan, WireSchema::V5).unwrap();
     golden::assert_bytes_match("plans-v3.txt", "differences over time", &bytes);
-    assert_eq!(decode_plan(&bytes, WireSchema::V3).unwrap(), plan);
-    assert_eq!(WireSchema::for_plan(&plan, &[1, 2]), None);
+    assert_eq!(decode_plan(&bytes, WireSchema::V5).unwrap(), plan);
 }

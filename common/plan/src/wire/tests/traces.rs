@@ -131,7 +131,7 @@ pub(super) fn full() -> Span {
 #[test]
 fn written_traces_round_trip() {
     common_testing::golden::assert_bytes_match("answers-v1.txt", "traces from their rows", &encoded());
-    let QueryResult::Traces { found, stats } = decode_result(&encoded(), WireSchema::V1).unwrap() else {
+    let QueryResult::Traces { found, stats } = decode_result(&encoded(), WireSchema::V5).unwrap() else {
         panic!("no traces")
     };
     assert_eq!(stats, STATS);
@@ -151,17 +151,17 @@ fn written_traces_round_trip() {
 fn truncated_or_corrupt_bytes_do_not_panic() {
     let original = encoded();
     let resources = ResourceCache::default();
-    let decode_cached = |bytes: &[u8]| decode_result_with_cache(bytes, &resources, WireSchema::V1).ok();
+    let decode_cached = |bytes: &[u8]| decode_result_with_cache(bytes, &resources, WireSchema::V5).ok();
     assert!(decode_cached(&original).is_some());
     for end in 0..original.len() {
-        assert!(decode_result(&original[..end], WireSchema::V1).is_err(), "{end}");
+        assert!(decode_result(&original[..end], WireSchema::V5).is_err(), "{end}");
     }
     for offset in 0..original.len() {
         for byte in [0, 1, 2, 9, 10, 11, 0x7f, 0x80, 0xff] {
             let mut changed = original.clone();
             changed[offset] = byte;
             // Compare the debug output, because a corrupted double may be a NaN.
-            let results = [decode_result(&changed, WireSchema::V1).ok(), decode_cached(&changed)]
+            let results = [decode_result(&changed, WireSchema::V5).ok(), decode_cached(&changed)]
                 .map(|result| format!("{result:?}"));
             assert_eq!(results[0], results[1], "byte {offset} is {byte}");
         }
@@ -181,7 +181,7 @@ fn invalid_otlp_is_rejected() {
         out.write_origin(resource, scope);
         out.write_attributes(keys, [WireAttrValue::View(value)].into_iter());
         out.write_optional_fields(&span);
-        decode_result(&out.finish(STATS).unwrap(), WireSchema::V1)
+        decode_result(&out.finish(STATS).unwrap(), WireSchema::V5)
     };
     assert!(write(RESOURCE, ValueView::Map(MAP)).is_ok());
     assert!(write(&RESOURCE[1..], ValueView::Map(MAP)).is_err());

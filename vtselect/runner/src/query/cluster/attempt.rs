@@ -210,7 +210,7 @@ impl NodeReadAttempt {
 }
 
 fn decode_part(part: &[u8]) -> Result<QueryResult, QueryError> {
-    decode_result(part, WireSchema::V1)
+    decode_result(part, WireSchema::V5)
         .map_err(|error| QueryError::Unavailable(format!("invalid response from a storage node: {error}")))
 }
 

@@ -55,10 +55,9 @@ fn last_day_read(plan: &QueryPlan) -> Option<Date> {
         QueryShape::Search { .. }
         | QueryShape::Summaries(_)
         | QueryShape::SpanGroups(_)
-        | QueryShape::Calls
         | QueryShape::Part(_)
         | QueryShape::Restricted(_)
         | QueryShape::ServiceGraph(_) => Some(last_day + 1),
-        QueryShape::TracesById(_) | QueryShape::Catalog(_) | QueryShape::Usage(_) => None,
+        QueryShape::TracesById(_) | QueryShape::Catalog(_) | QueryShape::Usage(_) | QueryShape::Reserved(_) => None,
     }
 }

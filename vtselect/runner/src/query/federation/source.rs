@@ -140,7 +140,7 @@ async fn execute(mut fanout: Fanout, plan: &QueryPlan) -> Result<QueryResultStre
         | QueryShape::Differences(_)
         | QueryShape::DifferencesOf(..)
         | QueryShape::DifferencesOverTime(..) => return Ok(fanout.stream(fanout.clipped(plan))),
-        QueryShape::Calls | QueryShape::Usage(_) | QueryShape::Part(_) | QueryShape::Restricted(_) => {
+        QueryShape::Reserved(_) | QueryShape::Usage(_) | QueryShape::Part(_) | QueryShape::Restricted(_) => {
             return Err(not_federated());
         }
     };

@@ -57,10 +57,7 @@ fn add_int_column<A: GroupAssignment>(
 ) -> Vec<u64> {
     let base = ints.base();
     let decode = |offset: u64| Some(base.wrapping_add(offset).cast_signed()).filter(|int| displays_zero || *int != 0);
-    if matches!(
-        update.function.kind,
-        FunctionKind::Quantile { .. } | FunctionKind::QuantileOfPart { .. }
-    ) {
+    if matches!(update.function.kind, FunctionKind::Quantile { .. }) {
         with_offsets!(ints, offsets => {
             IntsByGroup::new(update, rows, offsets, |offset| decode(offset.to_u64())).add_to_states(update, states)
         })

@@ -64,10 +64,6 @@ fn kind() -> impl Strategy<Value = FunctionKind> {
         FunctionKind::Min,
         FunctionKind::Max,
         FunctionKind::Quantile { at: vec![0.5] },
-        FunctionKind::QuantileOfPart {
-            at: vec![0.0, 1.0],
-            exact: 10_000,
-        },
         FunctionKind::SumLen,
         FunctionKind::PickSpan(PickStrategy::Any),
         FunctionKind::PickSpan(PickStrategy::By(MinOrMax::Least)),

@@ -75,7 +75,7 @@ impl<A: GroupAssignment> FunctionUpdate<'_, A> {
             | FunctionKind::Min
             | FunctionKind::Max
             | FunctionKind::Quantile { .. }
-            | FunctionKind::QuantileOfPart { .. } => {
+            | FunctionKind::Reserved(_) => {
                 for data in columns.iter().filter_map(|column| self.columns.get(*column)) {
                     numbers::update(self, data, states);
                 }

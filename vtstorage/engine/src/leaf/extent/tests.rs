@@ -94,7 +94,7 @@ fn query_extent(
     let parts = block_on(parts.collect::<Vec<_>>()).into_iter().map(|part| {
         part.map(|part| match part {
             LeafResultPart::Decoded(result) => result,
-            LeafResultPart::Encoded(part) => decode_result(&part, WireSchema::V1).unwrap(),
+            LeafResultPart::Encoded(part) => decode_result(&part, WireSchema::V5).unwrap(),
         })
     });
     let parts = parts.collect::<Result<_, _>>()?;
@@ -122,7 +122,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(common_testing::long_run::short_or_long(32, 192)))]
 
     #[test]
-    fn merged_traces_and_calls_match_unrestricted_query(
+    fn merged_traces_match_unrestricted_query(
         spans in spans(60).prop_map(with_unique_ids),
         filters in vec((filters(), ranges()), 1..4),
         layout in layouts(),
@@ -135,8 +135,7 @@ proptest! {
         let mut plans = vec![QueryPlan::traces_by_id(crate::leaf::testing::TENANT, ids.into_iter().map(|n| TraceId([n; 16])).collect())];
         for (filter, range) in filters {
             plans.push(plan(QueryShape::Search { limit, order }, filter.clone(), range));
-            plans.push(plan(QueryShape::Ranking { limit, order }, filter.clone(), range));
-            plans.push(plan(QueryShape::Calls, filter, range));
+            plans.push(plan(QueryShape::Ranking { limit, order }, filter, range));
         }
         for plan in plans {
             let (found, expected) = (assignment.merged_result(&plan, &view), unrestricted(&plan, &view));

@@ -6,13 +6,13 @@ use common_model::span::sampling::{SamplingRules, SamplingSettings};
 use common_model::span::{InstrumentationScope, Resource, Span, SpanKind};
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::{AttrValue, Attribute};
-use common_plan::contract::{Estimate, PlanOptions, QueryContext, QueryError};
+use common_plan::contract::{Estimate, PlanOptions, QueryContext};
 use common_plan::query::graph::{CallFunction, CallSide, ServiceGraphQuery};
 use common_plan::query::states::State;
 use common_plan::query::traces::{SpanFunction, SpanGroupsQuery};
 use common_plan::query::{
-    AggregateFunction, AggregateQuery, Column, DifferencesQuery, FunctionKind, GroupKey, QueryShape, RowOrder,
-    RowProjection, RowsQuery, SpanField, SpanFilter, TraceOrder,
+    AggregateFunction, AggregateQuery, Column, DifferencesQuery, FunctionKind, GroupKey, QueryShape, SpanField,
+    SpanFilter,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -98,38 +98,6 @@ fn weights_apply_beyond_the_column_limit_but_not_within_a_trace() {
             (vec![1, 1], false)
         );
     }
-}
-
-#[test]
-fn clients_without_weight_support_can_search_but_not_count() {
-    let view = view(&two_spans(), IN_HEAD);
-    let run = |shape: &QueryShape, range| {
-        let context = QueryContext::unlimited().with_options(PlanOptions {
-            weights_forbidden: true,
-            ..PlanOptions::default()
-        });
-        run_plan(&plan(shape.clone(), SpanFilter::All, range), &view, context)
-    };
-    let rows = QueryShape::Rows(RowsQuery {
-        projection: RowProjection::Spans,
-        order: RowOrder::Any,
-        limit: None,
-    });
-    let order = TraceOrder::Newest;
-    let all_traces = QueryShape::Ranking {
-        limit: usize::MAX,
-        order,
-    };
-    for shape in [rows, all_traces, count_by(&[]), QueryShape::Calls, QueryShape::Columns] {
-        let result = run(&shape, TimeRange::ALL);
-        assert!(
-            matches!(&result, Err(QueryError::Invalid(reason)) if reason.contains("upgrade vtselect")),
-            "{shape:?}"
-        );
-        let later = TimeRange::new(UnixNanos(NOON + 2), TimeRange::ALL.end);
-        assert!(run(&shape, later).is_ok(), "{shape:?}");
-    }
-    assert!(run(&QueryShape::Search { limit: 20, order }, TimeRange::ALL).is_ok());
 }
 
 /// Returns server spans that record their sampling rates in every supported way. There are more distinct weights than

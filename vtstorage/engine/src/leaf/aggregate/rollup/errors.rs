@@ -7,9 +7,8 @@ use super::spans::{self, COMMON_DIMENSIONS, SpanSeries};
 use crate::leaf::aggregate::matched_rows::MatchedRows;
 use crate::leaf::filter::RowFilter;
 use crate::leaf::query::LeafQuery;
-use common_model::span::StatusCode;
 use common_model::time::UnixNanos;
-use common_plan::query::derived::{ErrorColumn, exception_type_column, failed_filter, status_filter};
+use common_plan::query::derived::{ErrorColumn, exception_type_column, failed_filter};
 use common_plan::query::parts::TimeRanges;
 use common_plan::query::{
     AggregateFunction, AggregateQuery, Column, FunctionKind, GroupKey, GroupKeyValue, SpanField, SpanFilter, eval,
@@ -89,8 +88,7 @@ pub(in crate::leaf::aggregate) fn plan_for_errors(
 fn selects_only_failures(filter: &SpanFilter) -> bool {
     match filter {
         SpanFilter::And(filters) => filters.iter().any(selects_only_failures),
-        // Select nodes of 0.6.0 ask for the status.
-        other => *other == failed_filter() || *other == status_filter(StatusCode::ERROR),
+        other => *other == failed_filter(),
     }
 }
 

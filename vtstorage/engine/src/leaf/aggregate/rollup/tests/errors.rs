@@ -1,9 +1,7 @@
 //! Rollups of errors.
 
 use super::*;
-use common_plan::query::derived::{
-    DerivedField, ErrorColumn, Outcome, exception_type_column, failed_filter, status_filter,
-};
+use common_plan::query::derived::{DerivedField, ErrorColumn, Outcome, exception_type_column, failed_filter};
 
 fn error_plan(filter: SpanFilter, step: u64) -> QueryPlan {
     let columns = [
@@ -91,11 +89,6 @@ async fn outcomes_from_rollups_equal_a_scan() {
     }
     let errors = error_plan(SpanFilter::All, 2 * MINUTE);
     assert_eq!(compare(&engine, &errors, &extent).await, count(Outcome::Failed));
-    let by_status = QueryPlan {
-        filter: status_filter(StatusCode::ERROR),
-        ..errors
-    };
-    assert_eq!(compare(&engine, &by_status, &extent).await, count(Outcome::Failed));
 }
 
 #[tokio::test]
