@@ -122,7 +122,7 @@ pub struct SelectConfig {
 
     /// Approximate number of spans of a partition that `vtctl downsampling try` reads. For larger partitions, its results are
     /// estimates
-    #[arg(long = "retention.trialSpans", default_value = "3000000", value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1_000..))]
+    #[arg(long = "retention.trialSpans", help_heading = "Tuning", default_value = "3000000", value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1_000..))]
     pub retention_trial_spans: u64,
 
     /// Currency label shown for --usage.gigabytePrice

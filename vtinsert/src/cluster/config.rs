@@ -24,13 +24,13 @@ pub struct ReplicationConfig {
     #[arg(long = "write.minReplicas", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..), value_name = "N")]
     pub write_min_copies: u8,
     /// How long the spans of a request wait to be batched with other requests' spans for the same storage nodes
-    #[arg(long = "insert.coalesceDuration", default_value_t = DEFAULT_COALESCE_DURATION, value_name = "PERIOD")]
+    #[arg(long = "insert.coalesceDuration", help_heading = "Tuning", default_value_t = DEFAULT_COALESCE_DURATION, value_name = "PERIOD")]
     pub insert_coalesce_duration: Period,
     /// The wait of --insert.coalesceDuration is extended up to this time while further requests keep arriving
-    #[arg(long = "insert.maxCoalesceDuration", default_value_t = DEFAULT_MAX_COALESCE_DURATION, value_name = "PERIOD")]
+    #[arg(long = "insert.maxCoalesceDuration", help_heading = "Tuning", default_value_t = DEFAULT_MAX_COALESCE_DURATION, value_name = "PERIOD")]
     pub insert_max_coalesce_duration: Period,
     /// A batch of spans for the same storage nodes is sent as soon as it reaches this size, before compression
-    #[arg(long = "insert.coalesceBytes", default_value_t = DEFAULT_COALESCE_BYTES, value_name = "SIZE")]
+    #[arg(long = "insert.coalesceBytes", help_heading = "Tuning", default_value_t = DEFAULT_COALESCE_BYTES, value_name = "SIZE")]
     pub insert_coalesce_bytes: ByteSize,
     /// Maximum number of compressed bytes in flight to one storage node. Further spans wait
     #[arg(long = "insert.maxInflightBytesPerNode", default_value_t = DEFAULT_INFLIGHT_BYTES_PER_NODE, value_name = "SIZE")]

@@ -48,7 +48,7 @@ pub struct BucketConfig {
 
     /// How long moves, rewrites and deletions retry a request after a timeout, a status such as 503 or a connection
     /// error. After that, the whole operation restarts. 0: only three immediate retries
-    #[arg(long = "bucket.retryPeriod", default_value_t = DEFAULT_RETRY_PERIOD)]
+    #[arg(long = "bucket.retryPeriod", help_heading = "Tuning", default_value_t = DEFAULT_RETRY_PERIOD)]
     pub bucket_retry_period: Period,
 
     /// Maximum number of requests to the bucket that one node makes for one query. A query that needs more fails. A block of

@@ -58,7 +58,7 @@ pub struct BackupConfig {
 
     /// How long a request to the backup location is retried after a timeout, a status such as 503 or a connection
     /// error. After that, the backup or restore fails
-    #[arg(long = "backup.retryPeriod", default_value_t = DEFAULT_RETRY_PERIOD)]
+    #[arg(long = "backup.retryPeriod", help_heading = "Tuning", default_value_t = DEFAULT_RETRY_PERIOD)]
     pub backup_retry_period: Period,
 
     /// How long other deployments wait for this one to renew its lease in the backup location, from 1s to 10m. After a

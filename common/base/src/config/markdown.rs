@@ -17,6 +17,7 @@ pub struct FlagTable {
 #[derive(Debug)]
 struct FlagTableRow {
     name: String,
+    is_tuning: bool,
     binaries: Vec<String>,
     default: String,
     description: String,
@@ -41,6 +42,7 @@ impl FlagTable {
                 Some(row) => row.binaries.push(binary),
                 None => rows.push(FlagTableRow {
                     name: name.to_owned(),
+                    is_tuning: arg.get_help_heading() == Some("Tuning"),
                     binaries: vec![binary],
                     default,
                     description,
@@ -50,9 +52,18 @@ impl FlagTable {
         self
     }
 
+    /// Returns the table of the flags, followed by a section with those that have the help heading "Tuning".
     pub fn markdown(&self) -> String {
+        format!(
+            "{}\n## Flags for tuning\n\nChange these only if a measurement shows the need.\n\n{}",
+            self.table(false),
+            self.table(true)
+        )
+    }
+
+    fn table(&self, is_tuning: bool) -> String {
         let mut text = "| Flag | Programs | Default | Meaning |\n|---|---|---|---|\n".to_owned();
-        for row in self.rows.values().flatten() {
+        for row in self.rows.values().flatten().filter(|row| row.is_tuning == is_tuning) {
             let binaries = if row.binaries.len() == self.binary_count {
                 "all".to_owned()
             } else {

@@ -341,6 +341,8 @@ fn the_documentation_has_a_row_per_flag() {
         /// How long spans are kept
         #[arg(long = "retentionPeriod", default_value = "1d")]
         retention_period: String,
+        #[arg(long = "cacheBytes", help_heading = "Tuning")]
+        cache_bytes: Option<u64>,
     }
     let table = FlagTable::default().with::<SampleConfig>(Command::new("sample"));
     let text = table.with::<OtherConfig>(Command::new("other")).markdown();
@@ -351,6 +353,11 @@ fn the_documentation_has_a_row_per_flag() {
     ] {
         assert_eq!(text.matches(rows).count(), 1, "{rows} in {text}");
     }
+    let (general, tuning) = text.split_once("## Flags for tuning").unwrap();
+    assert!(
+        tuning.contains("--cacheBytes") && !general.contains("--cacheBytes"),
+        "{text}"
+    );
     assert!(text.contains(". One of `interval`, `always`, `off` |"), "{text}");
 }
 

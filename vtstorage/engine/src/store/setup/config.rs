@@ -133,27 +133,27 @@ pub struct StorageConfig {
     pub storage_max_waiting_event_bytes: ByteSize,
 
     /// Maximum number of daily partitions that are open for writing at the same time
-    #[arg(long = "storage.maxOpenPartitions", default_value_t = 8)]
+    #[arg(long = "storage.maxOpenPartitions", help_heading = "Tuning", default_value_t = 8)]
     pub storage_max_open_partitions: usize,
 
     /// Memory for caching parts of blocks in their stored, compressed form. `auto`: 1/8 of the caches' share of
     /// --memory.allowedBytes
-    #[arg(long = "storage.cacheBytes", default_value_t = CacheSize::Auto)]
+    #[arg(long = "storage.cacheBytes", help_heading = "Tuning", default_value_t = CacheSize::Auto)]
     pub storage_cache_bytes: CacheSize,
 
     /// Memory for caching decoded columns, which queries share. A query over more data than fits decodes it each time.
     /// `auto`: half of the caches' share of --memory.allowedBytes
-    #[arg(long = "storage.pageCacheBytes", default_value_t = CacheSize::Auto)]
+    #[arg(long = "storage.pageCacheBytes", help_heading = "Tuning", default_value_t = CacheSize::Auto)]
     pub storage_page_cache_bytes: CacheSize,
 
     /// Memory for caching the index of traces, and the indexes and filters of RocksDB's files. `auto`: 1/8 of the
     /// caches' share of --memory.allowedBytes
-    #[arg(long = "storage.blockCacheBytes", default_value_t = CacheSize::Auto)]
+    #[arg(long = "storage.blockCacheBytes", help_heading = "Tuning", default_value_t = CacheSize::Auto)]
     pub storage_block_cache_bytes: CacheSize,
 
     /// Memory for caching the headers of blocks. Every query reads headers first; those that do not fit are read from
     /// disk again. `auto`: a quarter of the caches' share of --memory.allowedBytes
-    #[arg(long = "storage.headerCacheBytes", default_value_t = CacheSize::Auto)]
+    #[arg(long = "storage.headerCacheBytes", help_heading = "Tuning", default_value_t = CacheSize::Auto)]
     pub storage_header_cache_bytes: CacheSize,
 
     /// Maximum number of span names per service and day in the list of operations. Spans with further names are stored,
@@ -163,7 +163,7 @@ pub struct StorageConfig {
 
     /// Maximum number of attributes that get a column of their own, per block and level (span, event, link). Further
     /// attributes share one column, and searches for them read more
-    #[arg(long = "storage.maxColumnsPerBlock", default_value_t = 1_024, value_parser = parse_max_columns)]
+    #[arg(long = "storage.maxColumnsPerBlock", help_heading = "Tuning", default_value_t = 1_024, value_parser = parse_max_columns)]
     pub storage_max_columns_per_block: usize,
 
     /// Rate, in bytes per second, at which stored data is checked for corruption in the background, so that damage is
