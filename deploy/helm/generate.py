@@ -42,15 +42,9 @@ def table_schema(required: str, optional: str, **types: Json) -> Json:
     return {"type": "object", "properties": keys, "required": required.split(), "additionalProperties": False}
 
 
-def table_with_permissions(required: str, optional: str, **types: Json) -> Json:
-    """Like `table_schema`, but also requires either `permissions` or its former name, `rights`."""
-    schema = table_schema(required, f"permissions rights {optional}", permissions=PERMISSIONS, rights=PERMISSIONS, **types)
-    return schema | {"oneOf": [{"required": ["permissions"]}, {"required": ["rights"]}]}
-
-
 SECRET_REF = table_schema("name key", "")
 URLS = {"type": "array", "items": {**STRING, "pattern": "^https?://"}}
-USER = table_with_permissions("name", "password_hash token_sha256 tenants", tenants=STRINGS)
+USER = table_schema("name permissions", "password_hash token_sha256 tenants", permissions=PERMISSIONS, tenants=STRINGS)
 PROVIDER = table_schema(
     "name issuer",
     """label client_id client_secret client_secret_file clientSecretRef scopes audiences header session name_claim end_session ca_file
@@ -67,9 +61,10 @@ PROVIDER = table_schema(
     mcp_oauth={"type": "boolean"},
     mcp_scopes=STRINGS,
 )
-GRANT = table_with_permissions(
-    "provider claim value",
+GRANT = table_schema(
+    "provider claim value permissions",
     "tenants subgroups",
+    permissions=PERMISSIONS,
     value={**STRINGS, "type": ["string", "array"]},
     tenants=STRINGS,
     subgroups={"type": "boolean"},

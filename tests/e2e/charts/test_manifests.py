@@ -254,7 +254,6 @@ def test_rendering_is_deterministic():
         OWN_SECRETS,
         "rbac.create=false,tls.secretName=tls,auth.anonymousQueries=true",
         "vtselect.enabled=false,tls.secretName=tls",
-        "common.image.tag=0.1.0,auth.anonymousQueries=true",
     ],
 )
 def test_no_secret_job_if_it_is_unneeded_or_not_permitted(given):
@@ -460,8 +459,6 @@ SELECT_HOST = "traces-vt-cluster-vtselect.tracing.svc.cluster.local"
         ("vtstorage.extraArgs.selectNode=other:10471", ["other:10471"]),
         ("vtselect.enabled=false,cluster.secretName=own", []),
         ("vtselect.extraArgs.http\\.pathPrefix=/vt", []),
-        # That release would not start with the flag.
-        ("common.image.tag=0.2.0", []),
     ],
 )
 def test_storage_nodes_list_the_select_service_for_vtctl(values, addrs):

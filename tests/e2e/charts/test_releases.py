@@ -70,7 +70,13 @@ def chart_with_released_values(chart, scratch):
 
 
 def install_without_secret_and_spreading(release):
-    release.helm("install", "--set", "vtselect.enabled=false,common.image.tag=0.1.0")
+    """The chart of 0.7.0 generated no secret for such a release."""
+    release.helm("install", "--set", "vtselect.enabled=false,cluster.secretName=unused")
+    for workload in (("StatefulSet", STORAGE), ("Deployment", "traces-vt-cluster-vtinsert")):
+        pod = release.api.objects[workload]["spec"]["template"]["spec"]
+        pod["volumes"] = [volume for volume in pod["volumes"] if volume["name"] != "cluster-secret"]
+        container = pod["containers"][0]
+        container["args"] = [flag for flag in container["args"] if not flag.startswith("--cluster.secretFile=")]
     del release.api.objects["StatefulSet", STORAGE]["spec"]["template"]["spec"]["topologySpreadConstraints"]
 
 
@@ -261,13 +267,10 @@ def test_enabling_the_autoscaler_keeps_the_replica_count(release):
         assert release.api.get(*deployment)["spec"]["replicas"] == count
 
 
-@pytest.mark.parametrize("is_annotated", [True, False], ids=["this chart", "earlier chart"])
-def test_upgrades_and_rollbacks_leave_the_count_to_the_autoscaler(release, is_annotated):
+def test_upgrades_and_rollbacks_leave_the_count_to_the_autoscaler(release):
     deployment = ("Deployment", "traces-vt-cluster-vtinsert")
     autoscaler = ["--set", "vtinsert.horizontalPodAutoscaler.enabled=true"]
     release.helm("install", *autoscaler)
-    if not is_annotated:
-        del release.api.objects[deployment]["metadata"]["annotations"]["vt/replicas-omitted"]
     for count, command in [(2, ["upgrade", *autoscaler]), (5, ["upgrade", *autoscaler]), (8, ["rollback"])]:
         release.api.objects[deployment]["spec"]["replicas"] = count
         release.helm(*command)
@@ -456,14 +459,6 @@ def test_the_notes_mention_gateway_tls_only_with_tls(release, tls):
 
 def test_the_notes_give_the_drain_timeout(release):
     assert "--timeout 24h" in release.helm("install")
-
-
-def test_the_select_node_flag_is_added_only_with_a_new_image(release):
-    """The running image may predate the flag, whatever its tag."""
-    release.helm("install", "--set", "common.image.tag=old", "--set-json", "vtstorage.extraArgs.selectNode=[]")
-    for tag, has_flag in [("old", False), ("new", True), ("new", True)]:
-        release.helm("upgrade", "--set", f"common.image.tag={tag}")
-        assert any(flag.startswith("--selectNode=") for flag in release.flags()) == has_flag, tag
 
 
 @pytest.mark.parametrize("chart, addr", [("vt-cluster", "vtselect.tracing.svc:10471"), ("vt-single", "server.tracing.svc:10428")])

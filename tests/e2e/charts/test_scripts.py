@@ -82,10 +82,10 @@ class Cluster:
         self.write("members", *(addr(n) for n in range(count)))
         self.write("names", "kubernetes.default.svc", SERVICE, *(addr(n).removesuffix(":10491") for n in range(count)))
 
-    def without_cluster(self, ordinals, message="this node has not joined a cluster yet"):
+    def without_cluster(self, ordinals):
         """These nodes say that they are in no cluster."""
         self.write("outside", *map(addr, ordinals))
-        self.write("no_cluster", message)
+        self.write("no_cluster", "this node has not joined a cluster yet")
 
     def run(self, command, **variables):
         """Runs the command to completion and returns its output."""
@@ -196,9 +196,6 @@ def test_no_pod_is_removed_while_the_cluster_does_not_respond(cluster, more):
     [
         f"{PODS}-1 cannot be drained, because a replication factor of 2 requires 2 other nodes, and there are 1: start another node",
         "transfers are paused (resume them with `vtctl transfers resume`)",
-        # Nodes of earlier releases.
-        f"{PODS}-1 cannot be drained, as 2 copies of each span need 2 other nodes, and there are 1: lower the number",
-        "transfers are paused (`vtctl transfers resume` lets them go on)",
         "",
     ],
 )
@@ -221,13 +218,13 @@ def test_the_job_fails_if_the_problem_persists(cluster, reason):
 def test_nodes_that_reject_admin_requests_are_drained_by_their_pods(cluster, pods_can_drain, more):
     """This happens without a cluster secret. It requires that pods can read their replica count."""
     cluster.members(4)
-    cluster.write("refused", f"vtctl: {addr(0)}: status 401: the operator's token is needed")
+    cluster.write("refused", f"vtctl: {addr(0)}: status 401: the admin token is needed")
     command = drain(3, *more)
     command[4] = command[4].replace("max_wait_seconds=600", "max_wait_seconds=0")
     if pods_can_drain:
         assert "drain its own node before it terminates" in cluster.run(command)
     else:
-        with pytest.raises(AssertionError, match="The drain is blocked.*operator's token"):
+        with pytest.raises(AssertionError, match="The drain is blocked.*admin token"):
             cluster.run(command)
 
 
@@ -380,11 +377,10 @@ def test_pods_terminate_at_once_if_the_whole_cluster_is_removed(cluster, kuberne
     assert not cluster.slept() and not cluster.calls("drain")
 
 
-@pytest.mark.parametrize("message", ["this node has not joined a cluster yet", "the node has no cluster yet"])
 @pytest.mark.parametrize("replicas", [2, 3])
-def test_a_pod_terminates_at_once_if_no_cluster_has_formed(cluster, kubernetes, replicas, message):
+def test_a_pod_terminates_at_once_if_no_cluster_has_formed(cluster, kubernetes, replicas):
     """As in a first installation where one pod cannot be scheduled. A surplus pod has nothing to drain."""
-    cluster.without_cluster([0, 1, 2], message)
+    cluster.without_cluster([0, 1, 2])
     statefulset(kubernetes, replicas)
     cluster.run(leave(), POD_NAME=f"{PODS}-2")
     assert not cluster.slept() and not cluster.calls("drain")
@@ -450,18 +446,6 @@ def test_no_node_is_drained_unless_all_fit(cluster):
     with pytest.raises(AssertionError, match="do not fit"):
         cluster.run(drain(4))
     assert not cluster.calls("drain")
-
-
-@pytest.mark.parametrize(
-    "refusal, falls_back", [("error: unrecognized subcommand", True), (f"vtctl: {addr(0)}: status 503: no", False)]
-)
-def test_a_pod_stops_without_permission_only_if_its_image_lacks_the_command(cluster, kubernetes, refusal, falls_back):
-    cluster.members(3)
-    statefulset(kubernetes, 3)
-    cluster.write("refusal", refusal)
-    cluster.run(leave(), POD_NAME=f"{PODS}-0", SECONDS="3600")
-    assert cluster.calls("prepare-stop")
-    assert cluster.calls("get") == ["/cluster/in_sync?wait=5s&allow_rebalancing=true", "/cluster/in_sync?wait=5s"] * falls_back
 
 
 def test_a_rollback_reverses_running_and_finished_drains(cluster):

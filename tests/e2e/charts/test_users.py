@@ -69,15 +69,6 @@ OTHERS = {
 }
 
 
-def test_rights_is_accepted_in_place_of_permissions(tmp_path: pathlib.Path) -> None:
-    values = documented()
-    for entry in values["auth"]["users"] + values["auth"]["grants"]:
-        entry["rights"] = entry.pop("permissions")
-    objects = template("vt-cluster", None, *arguments(tmp_path, values))
-    files = mounted(objects, pod(objects, "Deployment", "vtselect"), OTHERS)
-    assert tomllib.loads(files["/etc/vt/auth/auth.toml"])["user"] == values["auth"]["users"]
-
-
 def test_each_pod_has_the_files_that_it_reads_and_no_other_secret(tmp_path):
     values = documented() | {"prices": {"config": "# none\n"}}
     values["auth"]["providers"][0]["caCertificate"] = "PEM"

@@ -24,7 +24,7 @@ pub(super) struct UiNodeStatus {
     pub(super) name: String,
     pub(super) zone: String,
     pub(super) release: Option<String>,
-    /// `None` if the node does not respond, or runs a release before 0.5.0
+    /// `None` if the node does not respond
     pub(super) commit: Option<String>,
     /// True if the node responds
     pub(super) is_live: bool,

@@ -8,10 +8,9 @@ pods=$1 service=$2 replicas=$3 previous=$4 pods_drain_themselves=$5 flags=("${@:
 # A rollback replaces this Job. As process 1, the shell would ignore the signal, and start the canceled drains again.
 trap 'exit 1' TERM
 
-# Without users, admin requests need the cluster secret, which is mounted only in that case. Earlier releases lack the flag and do not need
-# it.
+# Without users, admin requests need the cluster secret, which is mounted only in that case.
 secret=/etc/vt/cluster/secret
-if [ -r "$secret" ] && [[ $(vtctl --help) == *--cluster.secretFile* ]]; then flags+=("--cluster.secretFile=$secret"); fi
+if [ -r "$secret" ]; then flags+=("--cluster.secretFile=$secret"); fi
 
 # A problem that lasts this many seconds needs an operator.
 max_wait_seconds=600
@@ -43,14 +42,13 @@ has_surplus_pods() {
   [ "$previous" -gt "$replicas" ]
 }
 
-# Succeeds if no cluster has formed, so that there is nothing to drain: all remaining nodes and all surplus nodes that run say so. The
-# second message is that of earlier releases.
+# Succeeds if no cluster has formed, so that there is nothing to drain: all remaining nodes and all surplus nodes that run say so.
 has_no_cluster() {
   local number node
   for number in $(seq 0 "$((previous > replicas + 9 ? previous : replicas + 9))"); do
     node=$pods-$number.$service
     [ "$number" -lt "$replicas" ] || getent hosts "${node%:*}" >/dev/null || continue
-    [[ $(vtctl members --addr "$node" "${flags[@]}" 2>&1) =~ ': status 503: '(this node has not joined a|the node has no)' cluster yet' ]] || return
+    [[ $(vtctl members --addr "$node" "${flags[@]}" 2>&1) == *': status 503: this node has not joined a cluster yet'* ]] || return
   done
 }
 
@@ -98,7 +96,7 @@ while ! staying=$(unwanted_drains) || [ -n "$staying" ]; do
   sleep 5
 done
 
-# A dry run checks all nodes together, before any data moves. Earlier releases fail it with another error.
+# A dry run checks all nodes together, before any data moves.
 nodes=()
 for node in $leaving; do nodes+=("$node"); done
 if [ "${#nodes[@]}" -gt 1 ]; then

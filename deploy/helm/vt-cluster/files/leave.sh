@@ -21,9 +21,9 @@ kubernetes_get() { vtctl get "$1" --addr "$kubernetes" "--tlsCAFile=$access/ca.c
 # Kubernetes deletes the pods of a namespace first, and leaves the StatefulSet unchanged until they are gone.
 is_namespace_terminating() { [[ $(kubernetes_get "/api/v1/namespaces/$namespace") == *'"deletionTimestamp":'* ]]; }
 
-# Succeeds if this node has never joined a cluster, and therefore holds no replicas. The second message is that of earlier releases.
+# Succeeds if this node has never joined a cluster, and therefore holds no replicas.
 has_no_cluster() {
-  [[ $(vtctl members --addr "$node" "${flags[@]}" 2>&1) =~ ': status 503: '(this node has not joined a|the node has no)' cluster yet' ]]
+  [[ $(vtctl members --addr "$node" "${flags[@]}" 2>&1) == *': status 503: this node has not joined a cluster yet'* ]]
 }
 
 # Prints the desired number of pods: 0 if all are being removed, and nothing if it is unknown.
@@ -56,17 +56,12 @@ others() {
   done
 }
 
-# Succeeds if the node may stop. An image of an earlier release lacks the command, and can only check that the cluster is in sync.
+# Succeeds if the node may stop, and otherwise prints the reason.
 may_stop() {
   local output
   output=$(vtctl prepare-stop --wait=5s --addr "$node" "${flags[@]}" 2>&1) && return
-  if [[ $output == *"vtctl: $node: "* && $output != *"vtctl: $node: status 4"* ]]; then
-    printf '%s\n' "${output##*$'\n'}"
-    return 1
-  fi
-  # Releases before 0.5.0 reject the second parameter.
-  vtctl get '/cluster/in_sync?wait=5s&allow_rebalancing=true' --addr "$node" "${flags[@]}" &>/dev/null ||
-    vtctl get '/cluster/in_sync?wait=5s' --addr "$node" "${flags[@]}" 2>&1
+  printf '%s\n' "${output##*$'\n'}"
+  return 1
 }
 
 # Prints how many seconds a restarting pod waits for replicas. The wait is short if the number of pods is unknown, because all of them may

@@ -28,22 +28,9 @@ vt/replicas-omitted records that the field is gone. */}}
 {{- with $live := lookup "apps/v1" "Deployment" .root.Release.Namespace (include "vt.component" .) -}}
 {{- $ctx := dict "root" $.root "name" $.name "live" $live -}}
 {{- $count := dig "spec" "replicas" 1 $live | int -}}
-{{- $isOmitted := or (dig "metadata" "annotations" "vt/replicas-omitted" "" $live) (include "vt.wasInstalledWithAutoscaler" $ctx) -}}
+{{- $isOmitted := dig "metadata" "annotations" "vt/replicas-omitted" "" $live -}}
 {{- if not (or $isOmitted (eq $count 1) (include "vt.hasOtherReplicasOwner" $ctx)) }}{{ $count }}{{ end -}}
 {{- end -}}
-{{- end -}}
-{{- end -}}
-
-{{/* True in the first upgrade of a release that was installed with its autoscaler. Earlier charts set no annotation, but stored a count
-only if the Deployment "live" already existed: in an upgrade, or when Helm adopted it from another tool. */}}
-{{- define "vt.wasInstalledWithAutoscaler" -}}
-{{- if and (eq (int .root.Release.Revision) 2) (get .root.Values .name).horizontalPodAutoscaler.enabled -}}
-{{- $isAdopted := false -}}
-{{- range dig "metadata" "managedFields" (list) .live -}}
-{{- if and (hasKey (dig "fieldsV1" "f:spec" (dict) .) "f:selector") (not (contains "helm" .manager)) }}{{ $isAdopted = true }}{{ end -}}
-{{- end -}}
-{{- $autoscaler := lookup "autoscaling/v2" "HorizontalPodAutoscaler" .root.Release.Namespace (include "vt.component" .) -}}
-{{- if and (dig "metadata" "labels" "helm.sh/chart" "" $autoscaler) (not $isAdopted) }}true{{ end -}}
 {{- end -}}
 {{- end -}}
 

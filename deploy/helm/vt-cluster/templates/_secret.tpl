@@ -5,18 +5,13 @@
 {{- printf "%s-cluster" (include "vt.fullname" .) -}}
 {{- end -}}
 
-{{/* True for an image of release 0.1, to which a secret cannot be introduced: it lacks --cluster.secretOptional. */}}
-{{- define "vt.isFirstImage" -}}
-{{- if regexMatch ":v?0[.]1[.]" (include "vt.image" (dict "root" . "name" "vtstorage")) }}true{{ end -}}
-{{- end -}}
-
 {{/* The Secret's name, or empty if there is none. None is generated if the components are in different releases, because the others
 would not know it, or if it needs a Job and `rbac.create` is false. The result is cached in the root context, which all templates
 share. */}}
 {{- define "vt.cluster.secretName" -}}
 {{- if not (hasKey . "vtClusterSecret") -}}
 {{- $name := .Values.cluster.secretName -}}
-{{- if and (not $name) (not (include "vt.isFirstImage" .)) (or (include "vt.canLookup" .) (include "vt.storage.hasRbac" .)) -}}
+{{- if and (not $name) (or (include "vt.canLookup" .) (include "vt.storage.hasRbac" .)) -}}
 {{- $hasAllComponents := and .Values.vtinsert.enabled .Values.vtstorage.enabled .Values.vtselect.enabled -}}
 {{- $own := include "vt.cluster.ownSecret" . -}}
 {{- if or $hasAllComponents (lookup "v1" "Secret" .Release.Namespace $own) }}{{ $name = $own }}{{ end -}}
@@ -43,7 +38,7 @@ none. The next upgrade enforces it if all pods were replaced. Also takes "live",
 {{- $given := .root.Values.cluster.secretOptional -}}
 {{- if kindIs "bool" $given -}}
 {{- if $given }}true{{ end -}}
-{{- else if and .live (include "vt.cluster.secretName" .root) (not (include "vt.isFirstImage" .root)) -}}
+{{- else if and .live (include "vt.cluster.secretName" .root) -}}
 {{- $flags := include "vt.liveFlags" .live -}}
 {{- $hasOldPods := not (contains "--cluster.secretFile=" $flags) -}}
 {{- if contains "--cluster.secretOptional=true" $flags -}}

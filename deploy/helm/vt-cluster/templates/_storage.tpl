@@ -10,8 +10,7 @@
 {{- define "vt.storage.changesTls" -}}
 {{- $live := include "vt.live" (dict "root" . "name" "vtstorage") | fromYaml -}}
 {{- if gt (dig "spec" "replicas" 0 $live | int) 1 -}}
-{{- /* Chart 0.1.0 passed the flag without a value. */ -}}
-{{- $usesTls := regexMatch "(?m)^--tls(=true)?$" (include "vt.liveFlags" $live) -}}
+{{- $usesTls := regexMatch "(?m)^--tls=true$" (include "vt.liveFlags" $live) -}}
 {{- if ne $usesTls (eq "true" (include "vt.hasTls" (dict "root" . "name" "vtstorage"))) }}true{{ end -}}
 {{- end -}}
 {{- end -}}
@@ -71,7 +70,7 @@ httpGet: {path: "/cluster/in_sync?wait=45s", port: http}
 {{- end -}}
 {{- end -}}
 
-{{/* The lifecycle hooks of storage pods. The default `preStop` of earlier values files is replaced by the current one. */}}
+{{/* The lifecycle hooks of storage pods. A `preStop` that only waits for /cluster/in_sync would not drain, so it is replaced. */}}
 {{- define "vt.storage.lifecycle" -}}
 {{- $given := default (dict) .Values.vtstorage.lifecycle -}}
 {{- $path := dig "preStop" "httpGet" "path" "" $given -}}
@@ -132,15 +131,6 @@ constraints, such as zones, the rule is added only if Helm can verify that the r
 {{- end -}}
 {{- end -}}
 
-{{/* True unless the image may predate --selectNode, and would not start with it. A tag need not show the release, so the flag is also
-not added while the running image is unchanged. Also takes "live", the running StatefulSet. */}}
-{{- define "vt.storage.supportsSelectNode" -}}
-{{- $image := include "vt.image" . -}}
-{{- $isSameImage := eq $image (toString (include "vt.liveContainer" .live | fromYaml).image) -}}
-{{- $runsWithoutFlag := and $isSameImage (not (contains "--selectNode=" (include "vt.liveFlags" .live))) -}}
-{{- if not (or $runsWithoutFlag (regexMatch ":v?0[.][12][.][^:/]*$" $image)) }}true{{ end -}}
-{{- end -}}
-
 {{/* True if server-side apply, which Helm 4 uses, will reject the new replica count unless it is forced, because `kubectl scale` has
 set another one. Also takes "live", the running StatefulSet. */}}
 {{- define "vt.storage.hasScaleConflict" -}}
@@ -167,9 +157,7 @@ set another one. Also takes "live", the running StatefulSet. */}}
 {{- $_ := set $flags "cluster.peers" $addr -}}
 {{- $_ := set $flags "cluster.bootstrapExpect" (default "$(BOOTSTRAP_EXPECT)" $values.bootstrapExpect) -}}
 {{- $_ := set $flags "cluster.advertiseAddr" (printf "$(POD_NAME).%s" $addr) -}}
-{{- if include "vt.storage.supportsSelectNode" . -}}
 {{- with include "vt.storage.selectAddr" .root }}{{ $_ := set $flags "selectNode" . }}{{ end -}}
-{{- end -}}
 {{- if $values.zoneLabel }}{{ $_ := set $flags "cluster.zone" "$(ZONE)" }}{{ end -}}
 {{- with $values.weights -}}
 {{- $byHost := list -}}

@@ -44,7 +44,7 @@
 {{- $onlyFederates := and (eq $name "vtselect") (or (and $.Values.federation.members (not $storage.enabled)) (regexMatch "storagenode.(bearertoken|username)" $given)) }}
 {{- if and $values.enabled (not (or $isConfiguredElsewhere $onlyFederates)) }}{{ $unauthenticated = append $unauthenticated $name }}{{ end }}
 {{- end }}
-{{- if and $unauthenticated (not (or .Values.tls.secretName (include "vt.cluster.secretName" .) (include "vt.isFirstImage" .))) }}
+{{- if and $unauthenticated (not (or .Values.tls.secretName (include "vt.cluster.secretName" .))) }}
 {{- $errors = append $errors (printf "%s would not start without a cluster secret, which the chart cannot generate here: set cluster.secretName to a Secret with the key `secret`, with the same content in all releases of the cluster" (join ", " $unauthenticated)) }}
 {{- end }}
 {{- if and $storage.enabled .Values.auth.secretName (not .Values.auth.operatorSecretName) }}
@@ -52,7 +52,7 @@
 {{- end }}
 {{- if and $storage.enabled (include "vt.users.areInValues" .) }}
 {{- $hasAdmin := false }}
-{{- range .Values.auth.users }}{{ if and .token_sha256 (has "admin" (.permissions | default .rights)) }}{{ $hasAdmin = true }}{{ end }}{{ end }}
+{{- range .Values.auth.users }}{{ if and .token_sha256 (has "admin" .permissions) }}{{ $hasAdmin = true }}{{ end }}{{ end }}
 {{- if not (and $hasAdmin .Values.auth.operatorSecretName) }}
 {{- $errors = append $errors "no user can drain storage nodes: add one with the admin permission and a token_sha256 to auth.users, and set auth.operatorSecretName to a Secret with that token (docs/security/sso-providers.md)" }}
 {{- end }}

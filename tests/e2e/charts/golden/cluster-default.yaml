@@ -709,9 +709,9 @@ spec:
                   # Kubernetes deletes the pods of a namespace first, and leaves the StatefulSet unchanged until they are gone.
                   is_namespace_terminating() { [[ $(kubernetes_get "/api/v1/namespaces/$namespace") == *'"deletionTimestamp":'* ]]; }
               
-                  # Succeeds if this node has never joined a cluster, and therefore holds no replicas. The second message is that of earlier releases.
+                  # Succeeds if this node has never joined a cluster, and therefore holds no replicas.
                   has_no_cluster() {
-                    [[ $(vtctl members --addr "$node" "${flags[@]}" 2>&1) =~ ': status 503: '(this node has not joined a|the node has no)' cluster yet' ]]
+                    [[ $(vtctl members --addr "$node" "${flags[@]}" 2>&1) == *': status 503: this node has not joined a cluster yet'* ]]
                   }
               
                   # Prints the desired number of pods: 0 if all are being removed, and nothing if it is unknown.
@@ -744,17 +744,12 @@ spec:
                     done
                   }
               
-                  # Succeeds if the node may stop. An image of an earlier release lacks the command, and can only check that the cluster is in sync.
+                  # Succeeds if the node may stop, and otherwise prints the reason.
                   may_stop() {
                     local output
                     output=$(vtctl prepare-stop --wait=5s --addr "$node" "${flags[@]}" 2>&1) && return
-                    if [[ $output == *"vtctl: $node: "* && $output != *"vtctl: $node: status 4"* ]]; then
-                      printf '%s\n' "${output##*$'\n'}"
-                      return 1
-                    fi
-                    # Releases before 0.5.0 reject the second parameter.
-                    vtctl get '/cluster/in_sync?wait=5s&allow_rebalancing=true' --addr "$node" "${flags[@]}" &>/dev/null ||
-                      vtctl get '/cluster/in_sync?wait=5s' --addr "$node" "${flags[@]}" 2>&1
+                    printf '%s\n' "${output##*$'\n'}"
+                    return 1
                   }
               
                   # Prints how many seconds a restarting pod waits for replicas. The wait is short if the number of pods is unknown, because all of them may
@@ -1367,10 +1362,9 @@ spec:
               # A rollback replaces this Job. As process 1, the shell would ignore the signal, and start the canceled drains again.
               trap 'exit 1' TERM
               
-              # Without users, admin requests need the cluster secret, which is mounted only in that case. Earlier releases lack the flag and do not need
-              # it.
+              # Without users, admin requests need the cluster secret, which is mounted only in that case.
               secret=/etc/vt/cluster/secret
-              if [ -r "$secret" ] && [[ $(vtctl --help) == *--cluster.secretFile* ]]; then flags+=("--cluster.secretFile=$secret"); fi
+              if [ -r "$secret" ]; then flags+=("--cluster.secretFile=$secret"); fi
               
               # A problem that lasts this many seconds needs an operator.
               max_wait_seconds=600
@@ -1402,14 +1396,13 @@ spec:
                 [ "$previous" -gt "$replicas" ]
               }
               
-              # Succeeds if no cluster has formed, so that there is nothing to drain: all remaining nodes and all surplus nodes that run say so. The
-              # second message is that of earlier releases.
+              # Succeeds if no cluster has formed, so that there is nothing to drain: all remaining nodes and all surplus nodes that run say so.
               has_no_cluster() {
                 local number node
                 for number in $(seq 0 "$((previous > replicas + 9 ? previous : replicas + 9))"); do
                   node=$pods-$number.$service
                   [ "$number" -lt "$replicas" ] || getent hosts "${node%:*}" >/dev/null || continue
-                  [[ $(vtctl members --addr "$node" "${flags[@]}" 2>&1) =~ ': status 503: '(this node has not joined a|the node has no)' cluster yet' ]] || return
+                  [[ $(vtctl members --addr "$node" "${flags[@]}" 2>&1) == *': status 503: this node has not joined a cluster yet'* ]] || return
                 done
               }
               
@@ -1457,7 +1450,7 @@ spec:
                 sleep 5
               done
               
-              # A dry run checks all nodes together, before any data moves. Earlier releases fail it with another error.
+              # A dry run checks all nodes together, before any data moves.
               nodes=()
               for node in $leaving; do nodes+=("$node"); done
               if [ "${#nodes[@]}" -gt 1 ]; then

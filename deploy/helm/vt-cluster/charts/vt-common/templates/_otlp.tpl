@@ -29,15 +29,14 @@
 {{- end -}}
 
 {{/* That port, if the pod listens on it too. Otherwise the service forwards it to the OTLP/gRPC port. The chart adds no listener that
-could keep a pod from starting: another image may predate lists of addresses, and a sidecar or another flag may have the port. */}}
+could keep a pod from starting: a sidecar or another flag may have the port. */}}
 {{- define "vt.otlp.httpContainerPort" -}}
 {{- $values := get .root.Values .name -}}
 {{- with $port := include "vt.otlp.httpPort" . -}}
-{{- $isOwnImage := hasSuffix (printf ":%s" (include "vt.appVersion" $.root)) (include "vt.image" $) -}}
 {{- $hasSidecars := or $values.extraContainers (contains "restartPolicy" (toJson $values.initContainers)) -}}
 {{- $isMentioned := contains $port (toJson (pick $values "env" "extraArgs" "http")) -}}
 {{- $hasOwnFlag := hasKey (include "vt.extraArgs" $ | fromJson) "otlpGRPCListenAddr" -}}
-{{- $canListen := and $isOwnImage (not (or $hasSidecars $isMentioned $hasOwnFlag)) -}}
+{{- $canListen := not (or $hasSidecars $isMentioned $hasOwnFlag) -}}
 {{- if or $canListen (has $port (include "vt.otlp.givenPorts" $ | fromJsonArray)) }}{{ $port }}{{ end -}}
 {{- end -}}
 {{- end -}}

@@ -15,9 +15,9 @@ take the root context, unless they say otherwise. */}}
 {{- end -}}
 {{- end -}}
 
-{{/* False for an image before 0.8, which the first of two upgrades keeps on the select pods. Takes "root" and "name". */}}
+{{/* False for an image of release 0.7, which the first of two upgrades keeps on the select pods. Takes "root" and "name". */}}
 {{- define "vt.query.isSupported" -}}
-{{- if not (regexMatch ":v?0[.][1-7][.][^:/]*$" (include "vt.image" .)) }}true{{ end -}}
+{{- if not (regexMatch ":v?0[.]7[.][^:/]*$" (include "vt.image" .)) }}true{{ end -}}
 {{- end -}}
 
 {{/* True if a Job creates the Secret. Without cluster access, Helm would generate a new token each time. */}}
