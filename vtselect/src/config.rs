@@ -6,7 +6,7 @@ use crate::ui::UiConfig;
 use clap::Args;
 use common_base::config::{ByteSize, ListenAddr, Period};
 use common_base::memory::MemoryBudget;
-use common_model::span::sampling::{SamplingRules, SamplingSettings, SamplingSource};
+use common_model::span::sampling::{DEFAULT_MAX_SAMPLING_WEIGHT, SamplingRules, SamplingSettings, SamplingSource};
 use common_model::span::weight::MAX_WEIGHT;
 use common_server::http::{CorsPolicy, OriginPattern};
 use std::path::PathBuf;
@@ -44,7 +44,7 @@ pub struct SelectConfig {
 
     /// Where spans record their sampling rate, separated by commas. The first source with a valid value applies:
     /// one-in:ATTRIBUTE, probability:ATTRIBUTE, percent:ATTRIBUTE, tracestate, tracestate-unchecked, tracestate-p,
-    /// tracestate-elastic or jaeger. ignore:SOURCE turns off the warning about a source. legacy: the weights of release 0.4.0.
+    /// tracestate-elastic or jaeger. ignore:SOURCE turns off the warning about a source.
     /// After a change, all rollups are rebuilt in the background
     #[arg(
         long = "search.samplingSources",
@@ -54,9 +54,9 @@ pub struct SelectConfig {
     pub search_sampling_sources: Vec<SamplingSource>,
 
     /// Maximum number of spans that one sampled span may represent. A span that claims more counts once, and the response
-    /// has a warning. Default: 10000, or 1000000 with --search.samplingSources=legacy
-    #[arg(long = "search.maxSamplingWeight", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_WEIGHT)))]
-    pub search_max_sampling_weight: Option<u32>,
+    /// has a warning
+    #[arg(long = "search.maxSamplingWeight", default_value_t = DEFAULT_MAX_SAMPLING_WEIGHT, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_WEIGHT)))]
+    pub search_max_sampling_weight: u32,
 
     /// Maximum duration of a query. A query that runs longer is cancelled and fails with status 503
     #[arg(long = "search.maxQueryDuration", default_value = "30s", value_parser = Period::parse_seconds)]
@@ -215,7 +215,7 @@ impl Default for SelectConfig {
             search_max_span_names: 1_000,
             search_ignore_sampling: false,
             search_sampling_sources: SamplingSource::defaults(),
-            search_max_sampling_weight: None,
+            search_max_sampling_weight: DEFAULT_MAX_SAMPLING_WEIGHT,
             search_max_query_duration: Period::from_secs(30),
             search_max_concurrent_requests: 0,
             search_max_queue_duration: Period::from_secs(10),

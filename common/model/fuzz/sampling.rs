@@ -3,12 +3,14 @@
 
 use crate::ids::TraceId;
 use crate::span::Span;
-use crate::span::sampling::{SAMPLER_PARAM_KEY, SAMPLER_TYPE_KEY, SamplingRules, SamplingSettings};
+use crate::span::sampling::{
+    DEFAULT_MAX_SAMPLING_WEIGHT, SAMPLER_PARAM_KEY, SAMPLER_TYPE_KEY, SamplingRules, SamplingSettings,
+};
 use crate::span::weight::MAX_WEIGHT;
 use crate::value::Attribute;
 use std::hint::black_box;
 
-const SOURCES: [&str; 9] = [
+const SOURCES: [&str; 8] = [
     "tracestate",
     "tracestate-unchecked",
     "tracestate-p",
@@ -17,7 +19,6 @@ const SOURCES: [&str; 9] = [
     "one-in:rate",
     "probability:rate",
     "percent:rate",
-    "legacy",
 ];
 
 pub(crate) struct WeightChecker {
@@ -27,7 +28,8 @@ pub(crate) struct WeightChecker {
 
 impl WeightChecker {
     pub(crate) fn new() -> Self {
-        let settings = SOURCES.map(|source| SamplingSettings::new(vec![source.parse().unwrap()], None));
+        let settings =
+            SOURCES.map(|source| SamplingSettings::new(vec![source.parse().unwrap()], DEFAULT_MAX_SAMPLING_WEIGHT));
         Self {
             rules: settings.map(SamplingRules::new),
         }

@@ -84,7 +84,7 @@ pub(super) struct WithdrawalForm {
 }
 
 impl WithdrawalForm {
-    /// Ignores other parameters, because earlier releases accepted any body.
+    /// Ignores other parameters. A mistyped one leaves the safe default.
     pub(super) async fn read(body: Body) -> Result<Self, ErasureApiError> {
         let body = read_body(body, MAX_FORM_BYTES, "form").await?;
         let params = UrlParams::parse(std::str::from_utf8(&body).ok());

@@ -153,7 +153,7 @@ pub(super) fn status_without_backups(erasure: &ErasureRecord, stores: &ClusterEr
     }
 }
 
-/// Only requests of earlier releases have these omissions. A later check by the listed ids cannot reveal them.
+/// Only requests that 0.7.0 stored have these omissions. A later check by the listed ids cannot reveal them.
 pub(super) fn search_warnings(request: &ErasureRequest) -> Vec<String> {
     let to_warning = |deployment: &String| {
         format!(

@@ -188,8 +188,7 @@ impl ClusterErasureView {
         if let Ok(Ok(report)) = timeout(BACKUP_REPORT_TIMEOUT, call).await {
             return report;
         }
-        let warning = "any backup may contain the data: the storage nodes did not list the backups in time, or run an \
-                       older release";
+        let warning = "any backup may contain the data: the storage nodes did not list the backups in time";
         ErasureBackupReport {
             warnings: vec![warning.to_owned()],
             ..ErasureBackupReport::default()

@@ -35,7 +35,7 @@ pub(super) enum MemberFailure {
         "its credentials need the erase permission in this tenant, or its admin token if it has no users (status 403)"
     )]
     ErasureDenied,
-    #[error("it runs an older release than 0.6.0, or its URL has a wrong path")]
+    #[error("it runs an older release than 0.7.0 and must be upgraded, or its URL has a wrong path")]
     NoFederation,
     #[error("it runs a release that does not support this query; upgrade it")]
     UnsupportedPlan,

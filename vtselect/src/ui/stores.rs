@@ -103,9 +103,7 @@ fn cluster_snapshot(
                 MemberState::Down => "away",
             },
             release: handshake.as_ref().map(|handshake| handshake.release.clone()),
-            commit: handshake
-                .map(|handshake| handshake.commit)
-                .filter(|commit| !commit.is_empty()),
+            commit: handshake.map(|handshake| handshake.commit),
             store,
             days_until_full: store.and_then(|store| store.days_until_full(retention)),
             share: ingestion_share(state, member.id).filter(|_| is_in_sync),

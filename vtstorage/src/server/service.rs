@@ -13,6 +13,7 @@ use common_cluster::{ClusterState, InsertNodeNotice, NodeId, NodeOperation, Peer
 use common_macros::boxed_async;
 use common_model::ids::TenantId;
 use common_plan::contract::{QueryError, QueryMemoryPool, WriteError};
+use common_server::http::PeerAddr;
 use common_server::http::{ServerLifecycle, ServerPhase};
 use common_server::rpc::proto;
 use common_server::rpc::proto::storage_server::{Storage, StorageServer};
@@ -319,7 +320,11 @@ impl Storage for StorageService {
             return Err(to_status(QueryError::Overloaded(reason)));
         };
         let (query, schema, context) =
-            messages::query_from_proto(request.get_ref(), &self.memory).map_err(to_status)?;
+            messages::query_from_proto(request.get_ref(), &self.memory).map_err(|error| {
+                let peer = PeerAddr::from_extensions(request.extensions());
+                tracing::warn!(?peer, %error, "rejected a query");
+                to_status(error)
+            })?;
         // Created now, so that the query is also canceled if the caller disconnects before the stream exists.
         let guard = context.cancel_on_drop();
         let tenant = query.plan.tenant;

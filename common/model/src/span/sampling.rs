@@ -15,7 +15,8 @@ mod trace_state;
 
 pub use rates::{RecordedRates, SamplingWeight};
 pub use rules::{
-    RateInput, RateReader, SAMPLER_PARAM_KEY, SAMPLER_TYPE_KEY, SamplingRules, SamplingSettings, is_probabilistic,
+    DEFAULT_MAX_SAMPLING_WEIGHT, RateInput, RateReader, SAMPLER_PARAM_KEY, SAMPLER_TYPE_KEY, SamplingRules,
+    SamplingSettings, is_probabilistic,
 };
 pub use signs::SamplingSigns;
 pub use source::{InvalidSamplingSource, RateSource, SamplingSource};

@@ -48,28 +48,18 @@ pub async fn handle_request(
     Ok(KeepMessage::default())
 }
 
-fn to_write_error(node: &StorageNodeClient, status: &Status) -> WriteError {
-    match status.code() {
-        tonic::Code::Unimplemented => WriteError::Invalid(format!(
-            "the storage node at {} runs a release that does not support retention rules: upgrade it",
-            node.addr()
-        )),
-        _ => status::to_write_error(status),
-    }
-}
-
 #[boxed_async]
 impl DownsamplingAdmin for StorageNodeClient {
     async fn report(&self) -> Result<DownsamplingReport, WriteError> {
         let response = self
             .fetch_downsampling_report()
             .await
-            .map_err(|status| to_write_error(self, &status))?;
+            .map_err(|status| status::to_write_error(&status))?;
         serde_json::from_slice(&response.json).map_err(decode_error)
     }
 
     async fn submit(&self, order: DownsamplingRequest) -> Result<(), WriteError> {
         let response = self.send_downsampling_request(encode_message(&order)?).await;
-        response.map(drop).map_err(|status| to_write_error(self, &status))
+        response.map(drop).map_err(|status| status::to_write_error(&status))
     }
 }

@@ -101,14 +101,8 @@ async fn dispatch(node: &dyn ErasureAdmin, call: &[u8], data: Bytes) -> Result<B
 async fn send_call(node: &StorageNodeClient, call: &EraseCall, data: &Bytes) -> Result<Bytes, WriteError> {
     let call = serde_json::to_vec(call).map_err(decode_error)?;
     let response = async { join_frames(node.erase(frames(call.into(), data)).await?).await };
-    match response.await {
-        Ok((_, data)) => Ok(data),
-        Err(status) if status.code() == tonic::Code::Unimplemented => Err(WriteError::Invalid(format!(
-            "the storage node at {} runs a release that does not support erasure: upgrade it",
-            node.addr()
-        ))),
-        Err(status) => Err(status::to_write_error(&status)),
-    }
+    let (_, data) = response.await.map_err(|status| status::to_write_error(&status))?;
+    Ok(data)
 }
 
 #[boxed_async]

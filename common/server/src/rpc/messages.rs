@@ -38,7 +38,6 @@ pub fn query_to_proto(
         last_resort: query.last_resort,
         for_erasure: context.is_for_erasure(),
         counts_rows: context.counts_rows(),
-        extrapolates: context.extrapolates(),
         sampling: context.sampling_rules().map(sampling_to_proto),
         unapplied_sampling: context.unapplied_sampling_rules().map(sampling_to_proto),
         first_version: context.first_version().unwrap_or_default(),
@@ -66,10 +65,14 @@ pub fn query_from_proto(
     memory: &Arc<QueryMemoryPool>,
 ) -> Result<(NodeQuery, WireSchema, QueryContext), QueryError> {
     let schema = WireSchema::from_number(request.schema).ok_or_else(|| {
+        let number = request.schema;
+        let problem = if number < WireSchema::OLDEST.number() {
+            "too old for this storage node: stop all nodes, upgrade them, and start them"
+        } else {
+            "too new for this storage node: upgrade the storage nodes first"
+        };
         QueryError::Unavailable(format!(
-            "this storage node supports the query schemas {:?}, not {}: it runs a different release",
-            WireSchema::offered(),
-            request.schema
+            "the querying node uses wire schema {number}, so its release is {problem}"
         ))
     })?;
     let plan = decode_plan(&request.plan, schema).map_err(|error| QueryError::Invalid(format!("plan: {error}")))?;
@@ -80,16 +83,10 @@ pub fn query_from_proto(
         memory.clone(),
     );
     context.init_first_version(request.first_version);
-    // The numbers of a select node must not change while its storage nodes are upgraded.
-    let legacy_sampling = || {
-        request
-            .extrapolates
-            .then(|| SamplingRules::new(SamplingSettings::legacy()))
-    };
     let options = PlanOptions {
         partial_allowed: request.partial_allowed,
         for_erasure: request.for_erasure,
-        sampling: sampling_from_proto(request.sampling.as_ref())?.or_else(legacy_sampling),
+        sampling: sampling_from_proto(request.sampling.as_ref())?,
         unapplied_sampling: sampling_from_proto(request.unapplied_sampling.as_ref())?,
         trace_limit: request.trace_limit.map(|limit| TraceSizeLimit {
             spans: usize::try_from(limit.spans).unwrap_or(usize::MAX),
@@ -130,7 +127,7 @@ fn sampling_from_proto(settings: Option<&proto::SamplingSettings>) -> Result<Opt
             "this storage node cannot apply --search.samplingSources: {error}"
         ))
     })?;
-    let settings = SamplingSettings::new(sources, Some(settings.max_weight));
+    let settings = SamplingSettings::new(sources, settings.max_weight);
     Ok(Some(SamplingRules::new(settings)))
 }
 

@@ -30,6 +30,7 @@ use common_plan::wire::WireSchema;
 use futures::channel::mpsc;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
+use semver::Version;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::service::interceptor::InterceptedService;
@@ -42,9 +43,11 @@ const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Number of parts of one result that are decoded concurrently. A node's last parts arrive together.
 const MAX_CONCURRENT_DECODES: usize = 4;
 
-/// Stale marker generations start at 1. A hint with this generation is a write to relay immediately; earlier releases
-/// reject it.
+/// Stale marker generations start at 1. A hint with this generation is a write to relay immediately.
 pub const RELAY_GENERATION: u64 = 0;
+
+/// The oldest release whose storage nodes this binary queries. A wire schema alone does not rule out older ones.
+const MIN_PEER_RELEASE: Version = Version::new(0, 7, 0);
 
 type StorageGrpcClient = StorageClient<InterceptedService<Channel, CredentialsInterceptor>>;
 
@@ -59,9 +62,9 @@ pub struct StorageNodeClient {
     channel: Channel,
     client: StorageGrpcClient,
     resources: Arc<ResourceCache>,
-    /// The wire schemas that the node supports. Empty before the handshake and after a failed query, because the node
-    /// may come back running another release.
-    schemas: Arc<Mutex<Vec<u32>>>,
+    /// The negotiated wire schema. `None` before the handshake and after a failed query, because the node may come back
+    /// running another release.
+    schema: Arc<Mutex<Option<WireSchema>>>,
     write_stream: WriteStreamClient,
 }
 
@@ -71,7 +74,7 @@ pub struct NodeHandshake {
     pub protocol: u32,
     /// Version of its binary.
     pub release: String,
-    /// Commit of its binary. Empty before 0.5.0.
+    /// Commit of its binary.
     pub commit: String,
     pub node: NodeId,
     pub zone: String,
@@ -113,7 +116,7 @@ impl StorageNodeClient {
             channel,
             client,
             resources: Arc::default(),
-            schemas: Arc::default(),
+            schema: Arc::default(),
             write_stream: WriteStreamClient::default(),
         })
     }
@@ -144,8 +147,7 @@ impl StorageNodeClient {
         handshake_from_proto(self.client.clone().hello(request).await?.into_inner())
     }
 
-    /// Requests the node's identity and its store statistics. The statistics are `None` if its release does not report
-    /// them.
+    /// Requests the node's identity and its store statistics, if it has any.
     ///
     /// # Errors
     /// Same as [`Self::hello`].
@@ -198,19 +200,25 @@ impl StorageNodeClient {
 
     /// Returns the newest wire schema that both sides support.
     async fn negotiate_schema(&self) -> Result<WireSchema, QueryError> {
-        if let Some(schema) = WireSchema::negotiate(&self.schemas.lock()) {
+        if let Some(schema) = *self.schema.lock() {
             return Ok(schema);
         }
         let handshake = self.hello().await.map_err(|status| status::to_query_error(&status))?;
-        let schema = WireSchema::negotiate(&handshake.schemas);
-        *self.schemas.lock() = handshake.schemas;
-        schema.ok_or_else(|| {
+        let release = &handshake.release;
+        let unsupported = |problem| {
             QueryError::Unsupported(format!(
-                "the storage node at {} runs release {}, which does not support this query: upgrade storage nodes \
-                 before select nodes",
-                self.addr, handshake.release
+                "the storage node at {} runs release {release}, {problem}",
+                self.addr
             ))
-        })
+        };
+        if Version::parse(release).is_ok_and(|release| release < MIN_PEER_RELEASE) {
+            return Err(unsupported(
+                "which is too old for this node: stop all nodes, upgrade them, and start them",
+            ));
+        }
+        let schema = WireSchema::negotiate(&handshake.schemas);
+        *self.schema.lock() = schema;
+        schema.ok_or_else(|| unsupported("which is too new for this node: upgrade this node"))
     }
 
     /// Fetches the node's cluster state if it is newer than `version` (0 if the caller has none).
@@ -357,7 +365,7 @@ impl StorageNode for StorageNodeClient {
         let mut client = self.client.clone();
         let response = run_until_cancelled(&context, client.query(request)).await?;
         let frames = response.and_then(checked_body).map_err(|status| {
-            self.schemas.lock().clear();
+            *self.schema.lock() = None;
             status::to_query_error(&status)
         })?;
         let assembler = ResultAssembler::new(context.clone(), self.resources.clone(), schema);

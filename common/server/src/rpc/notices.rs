@@ -16,8 +16,7 @@ const EXCHANGE_NODE_COUNT: usize = 3;
 /// Timeout for a request to a storage node.
 pub const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The subject of a notice. Storage nodes of earlier releases return the notices of all topics, so the messages of
-/// two topics must not share a field number: a message of another topic then decodes as an empty one.
+/// The subject of a notice.
 #[derive(Clone, Copy, Debug)]
 pub enum NoticeTopic {
     TraceCounts = 0,

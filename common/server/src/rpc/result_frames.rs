@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use common_cluster::NodeResponsePart;
 use common_model::ids::TraceId;
 use common_model::otlp::ResourceCache;
-use common_model::span::sampling::{SamplingSettings, SamplingSigns};
+use common_model::span::sampling::SamplingSigns;
 use common_plan::contract::{
     Caveat, CaveatReason, Estimate, ObjectStorageCost, QueryCaveats, QueryContext, QueryError,
 };
@@ -55,6 +55,7 @@ pub fn write_caveats(caveats: &QueryCaveats, end: &mut AnswerEnd) {
     end.thinned = caveats.has_estimate(Estimate::Downsampled);
     end.sampled = caveats.has_estimate(Estimate::Sampled);
     end.sampling_signs = caveats.sampling_signs().0;
+    // Select nodes of 0.7.0 add a warning unless these two are set.
     end.reads_sampling_settings = true;
     end.reads_matches_overlap = true;
     end.partial_cause = caveats.recorded_causes();
@@ -73,14 +74,8 @@ fn read_caveats(end: &AnswerEnd, context: &QueryContext) -> Result<(), QueryErro
     let caveats = context.caveats();
     caveats.add_estimate_if(Estimate::Downsampled, end.thinned);
     caveats.add_estimate_if(Estimate::Sampled, end.sampled);
-    caveats.add_sampling_signs(sampling_signs(end, context));
+    caveats.add_sampling_signs(SamplingSigns(end.sampling_signs));
     caveats.add_cause(&end.partial_cause);
-    if !end.reads_matches_overlap && context.options().hints.matches_overlap {
-        caveats.add(
-            CaveatReason::LongSpans,
-            "a storage node runs an earlier release, which does not find spans that started before the time range",
-        );
-    }
     for truncated in &end.truncated_traces {
         let id = <[u8; 16]>::try_from(&truncated.trace_id[..]);
         let id = id.map_err(|_| invalid_response("the id of a truncated trace does not have 16 bytes"))?;
@@ -95,20 +90,6 @@ fn read_caveats(end: &AnswerEnd, context: &QueryContext) -> Result<(), QueryErro
         caveats.add(reason, &caveat.message);
     }
     Ok(())
-}
-
-/// Returns the signs that a node reports, or that its release implies.
-fn sampling_signs(end: &AnswerEnd, context: &QueryContext) -> SamplingSigns {
-    let Some(rules) = context.sampling_rules().filter(|_| !end.reads_sampling_settings) else {
-        return SamplingSigns(end.sampling_signs);
-    };
-    // The node has read the default sources too, so an upgrade without sampled spans needs no warning.
-    let is_unaffected = !end.sampled && *rules.settings() == SamplingSettings::default();
-    if is_unaffected || *rules.settings() == SamplingSettings::legacy() {
-        SamplingSigns::NONE
-    } else {
-        SamplingSigns::OTHER_RULES
-    }
 }
 
 /// True if framing a part of `encoded_len` bytes is slow, because there is much to compress.

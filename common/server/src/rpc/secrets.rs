@@ -57,10 +57,6 @@ pub(super) enum SecretMatch {
 pub(super) struct SharedSecretSet {
     first: SharedSecret,
     others: Vec<SharedSecret>,
-    /// The raw contents of a file that has several lines or is not plain UTF-8. The first release does not support
-    /// lists and uses these bytes as the secret, and so does release 0.2.0, which supports only UTF-8. A cluster
-    /// runs two releases during an upgrade.
-    whole_file: Option<SharedSecret>,
 }
 
 impl From<SharedSecret> for SharedSecretSet {
@@ -68,7 +64,6 @@ impl From<SharedSecret> for SharedSecretSet {
         Self {
             first: only,
             others: Vec::new(),
-            whole_file: None,
         }
     }
 }
@@ -77,31 +72,20 @@ impl SharedSecretSet {
     /// Parses a secret file: one secret per line, with surrounding whitespace removed, in any encoding that token files
     /// support. A binary file is a single secret. Returns `None` if there is no secret.
     pub(super) fn parse(file: &[u8]) -> Option<Self> {
-        let whole_file = SharedSecret::new(file.trim_ascii())?;
         let Ok(text) = text::decode(file) else {
-            return Some(whole_file.into());
+            return SharedSecret::new(file.trim_ascii()).map(Self::from);
         };
         let mut lines = text
             .lines()
             .filter_map(|line| SharedSecret::new(line.trim_ascii().as_bytes()));
         let first = lines.next()?;
-        let others: Vec<SharedSecret> = lines.collect();
-        Some(Self {
-            whole_file: (!whole_file.matches(first.hex.as_bytes())).then_some(whole_file),
-            first,
-            others,
-        })
+        let others = lines.collect();
+        Some(Self { first, others })
     }
 
     /// Adds this node's secret to the metadata of a call.
     pub(super) fn add_to_metadata(&self, metadata: &mut MetadataMap) {
-        // The first release checks only the first value; later releases check all of them.
-        for value in self
-            .whole_file
-            .iter()
-            .chain([&self.first])
-            .filter_map(SharedSecret::to_sensitive_header)
-        {
+        if let Some(value) = self.first.to_sensitive_header() {
             metadata.append(SECRET_HEADER, value);
         }
     }
@@ -114,11 +98,12 @@ impl SharedSecretSet {
     }
 
     pub(super) fn compare(&self, headers: &HeaderMap) -> SecretMatch {
+        // A node of 0.7.0 may send the whole content of its file before its first secret.
         let mut presented = headers.get_all(SECRET_HEADER).iter().peekable();
         if presented.peek().is_none() {
             return SecretMatch::Missing;
         }
-        let accepted = || self.whole_file.iter().chain([&self.first]).chain(&self.others);
+        let accepted = || std::iter::once(&self.first).chain(&self.others);
         if presented.any(|hex| accepted().any(|secret| secret.matches(hex.as_bytes()))) {
             SecretMatch::Valid
         } else {

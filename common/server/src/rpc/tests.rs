@@ -381,15 +381,17 @@ fn queries_round_trip() {
     let limited = messages::query_to_proto(&query, WireSchema::V5, &context.with_options(options)).unwrap();
     let (_, _, limited) = messages::query_from_proto(&limited, &memory(10)).unwrap();
     assert_eq!(limited.trace_limit(), trace_limit);
-    let other = proto::QueryRequest {
-        schema: 99,
-        ..request.clone()
-    };
-    let rejected = messages::query_from_proto(&other, &memory(10)).map(|_| ());
-    assert!(
-        matches!(&rejected, Err(QueryError::Unavailable(text)) if text.contains("99")),
-        "{rejected:?}"
-    );
+    for (schema, expected) in [(4, "too old"), (99, "too new")] {
+        let other = proto::QueryRequest {
+            schema,
+            ..request.clone()
+        };
+        let rejected = messages::query_from_proto(&other, &memory(10)).map(|_| ());
+        assert!(
+            matches!(&rejected, Err(QueryError::Unavailable(text)) if text.contains(expected)),
+            "{rejected:?}"
+        );
+    }
     let broken = proto::QueryRequest {
         plan: Bytes::from_static(&[0xff; 9]),
         ..request
@@ -417,63 +419,29 @@ fn a_storage_node_applies_the_sampling_settings_of_its_caller() {
         let (_, _, context) = messages::query_from_proto(request, &memory).unwrap();
         context.sampling_rules().map(|rules| rules.settings().clone())
     };
-    let settings = SamplingSettings::new(vec!["percent:kept".parse().unwrap()], Some(50));
+    let settings = SamplingSettings::new(vec!["percent:kept".parse().unwrap()], 50);
     let mut request = messages::query_to_proto(&query, WireSchema::V5, &sampling_context(&settings)).unwrap();
     assert_eq!(received(&request), Some(settings));
     request.sampling = None;
-    assert_eq!(received(&request), Some(SamplingSettings::legacy()));
-    request.extrapolates = false;
     assert_eq!(received(&request), None);
 }
 
 #[test]
-fn a_node_that_ignores_overlap_causes_a_caveat() {
-    for (is_requested, reads_matches_overlap, caveats) in [(true, false, 1), (true, true, 0), (false, false, 0)] {
-        let context = QueryContext::unlimited().with_hints(PlanHints::for_search(is_requested));
-        let end = proto::AnswerEnd {
-            reads_matches_overlap,
-            ..Default::default()
-        };
-        let frame = proto::AnswerFrame {
-            end: Some(end),
-            ..Default::default()
-        };
-        let mut assembler = ResultAssembler::new(context.clone(), Arc::default(), WireSchema::V5);
-        assert!(assembler.add(frame).is_ok());
-        assert_eq!(context.caveats().list().len(), caveats);
-    }
-}
-
-#[test]
-fn a_node_that_ignores_the_sampling_settings_causes_a_warning() {
-    let signs = |settings: SamplingSettings, end: proto::AnswerEnd| {
-        let context = sampling_context(&settings);
-        let frame = proto::AnswerFrame {
-            end: Some(end),
-            ..Default::default()
-        };
-        let mut assembler = ResultAssembler::new(context.clone(), Arc::default(), WireSchema::V5);
-        assert!(assembler.add(frame).is_ok());
-        context.caveats().sampling_signs()
-    };
-    let old = |sampled| proto::AnswerEnd {
-        sampled,
+fn the_end_of_a_result_has_its_sampling_signs() {
+    let sender = QueryContext::unlimited();
+    sender.caveats().add_sampling_signs(SamplingSigns::ABOVE_MAX_WEIGHT);
+    let mut end = proto::AnswerEnd::default();
+    result_frames::write_caveats(sender.caveats(), &mut end);
+    // A select node of 0.7.0 would otherwise add warnings.
+    assert!(end.reads_sampling_settings && end.reads_matches_overlap);
+    let frame = proto::AnswerFrame {
+        end: Some(end),
         ..Default::default()
     };
-    let new = proto::AnswerEnd {
-        reads_sampling_settings: true,
-        sampling_signs: SamplingSigns::ABOVE_MAX_WEIGHT.0,
-        ..old(true)
-    };
-    let custom = SamplingSettings::new(vec!["percent:kept".parse().unwrap()], None);
-    assert_eq!(signs(SamplingSettings::default(), new), SamplingSigns::ABOVE_MAX_WEIGHT);
-    assert_eq!(
-        signs(SamplingSettings::default(), old(true)),
-        SamplingSigns::OTHER_RULES
-    );
-    assert_eq!(signs(SamplingSettings::default(), old(false)), SamplingSigns::NONE);
-    assert_eq!(signs(SamplingSettings::legacy(), old(true)), SamplingSigns::NONE);
-    assert_eq!(signs(custom, old(false)), SamplingSigns::OTHER_RULES);
+    let receiver = QueryContext::unlimited();
+    let mut assembler = ResultAssembler::new(receiver.clone(), Arc::default(), WireSchema::V5);
+    assert!(assembler.add(frame).is_ok());
+    assert_eq!(receiver.caveats().sampling_signs(), SamplingSigns::ABOVE_MAX_WEIGHT);
 }
 
 /// Checks that messages are encoded as in earlier releases. Their definitions are compared with the files in

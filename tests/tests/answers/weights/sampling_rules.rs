@@ -155,7 +155,7 @@ async fn the_flags_choose_the_sources_and_the_largest_weight() {
     let sources = ["probability:kept", "tracestate", "ignore:one-in:sampleRate"];
     let config = SelectConfig {
         search_sampling_sources: sources.map(|source| source.parse().unwrap()).into(),
-        search_max_sampling_weight: Some(10),
+        search_max_sampling_weight: 10,
         ..SelectConfig::default()
     };
     let expected = [

@@ -52,20 +52,6 @@ impl PageCursor {
         }
     }
 
-    /// Returns the token for a page that ends here. It has a variant only if `next` needs one, because select nodes of
-    /// earlier releases reject such tokens.
-    pub(super) fn token_before(self, next: Option<Self>) -> Self {
-        let short = Self {
-            variant: LAST_VARIANT,
-            ..self
-        };
-        if next.is_some_and(|next| next <= short) {
-            self
-        } else {
-            short
-        }
-    }
-
     pub(super) fn start(&self) -> u64 {
         self.start.0
     }

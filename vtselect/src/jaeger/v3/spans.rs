@@ -32,7 +32,6 @@ async fn search_spans(api: &JaegerApi, call: &JaegerApiCall) -> Result<Response,
         size: search.limit,
         spans: BTreeMap::new(),
         has_more: false,
-        first_omitted: None,
     };
     let session = call.begin_session(api, ResultKind::Traces).await?;
     collector
@@ -65,7 +64,6 @@ struct SpanPageCollector {
     size: usize,
     spans: BTreeMap<PageCursor, Span>,
     has_more: bool,
-    first_omitted: Option<PageCursor>,
 }
 
 impl SpanPageCollector {
@@ -120,8 +118,7 @@ impl SpanPageCollector {
             self.spans.insert(cursor, span);
         }
         if self.spans.len() > self.size {
-            let omitted = self.spans.pop_last().map(|(cursor, _)| cursor);
-            self.first_omitted = omitted.into_iter().chain(self.first_omitted).min();
+            self.spans.pop_last();
             self.has_more = true;
         }
     }
@@ -132,7 +129,6 @@ impl SpanPageCollector {
         }
         out.hold(spans_bytes(self.spans.values()))?;
         let next = self.spans.keys().next_back().filter(|_| self.has_more);
-        let next = next.map(|last| last.token_before(self.first_omitted));
         let next = next.map_or_else(String::new, |last| format!(",\"nextPageToken\":\"{last}\""));
         // Keep the result order, even though resources are then encoded more than once.
         let spans: Vec<&Span> = self.spans.values().collect();

@@ -547,7 +547,6 @@ mod tests {
             ("*|count()+n&format=CSV&extrapolate=On", "n\n0", ""),
             ("*|count()+n&format=json&explain=OFF", r#"{"n":"0"}"#, ""),
             ("*|count()+n&format=cvs", r#"{"n":"0"}"#, r#"format="cvs" is ignored"#),
-            ("*&format=CSV", "", r#"format="CSV" is ignored"#),
             ("*&extrapolate=flase", "", r#"extrapolate="flase" is read as true"#),
             ("*&raw=%C3%A9%0A", "", r#"raw="\u{e9}\n" is read as true"#),
         ] {

@@ -123,10 +123,6 @@ fn csv_writer(request: &LogsqlRequest) -> Result<Option<CsvWriter>, LogsqlApiErr
         CsvStyle::Script
     };
     let writer = CsvWriter::for_query(&request.query, style);
-    // Release 0.4.0 ignored other cases, and its requests must not start to fail.
-    if format != "csv" {
-        return Ok(writer);
-    }
     writer.map(Some).ok_or_else(|| {
         LogsqlApiError::bad_request(
             "format=csv requires a query with a fixed set of columns; end it with `| fields a, b`",

@@ -5,7 +5,7 @@
 pub(super) struct WritePosition {
     /// In milliseconds. Always a whole second.
     pub(super) until: i64,
-    /// True if the interval was written by an earlier release, which counted all spans when they started.
+    /// True for a stored position without the mark: its interval counted all spans when they started.
     pub(super) is_by_start: bool,
 }
 
@@ -19,8 +19,8 @@ impl WritePosition {
         }
     }
 
-    /// Encodes the position after an interval that this release wrote. The added millisecond tells it apart without a
-    /// new field in the replicated state. Earlier releases round it down to the end of the interval.
+    /// Encodes the position after an interval. The added millisecond is the mark, which needs no field of its own in
+    /// the replicated state.
     pub(super) fn encode(until: i64) -> i64 {
         until + 1
     }

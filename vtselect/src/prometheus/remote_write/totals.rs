@@ -65,8 +65,9 @@ impl CounterTotals {
         }
     }
 
-    /// Keeps the counters from falling below what an earlier release wrote at `until`. It may have counted long spans
-    /// that had not ended by then. Prometheus would take a lower value for a reset, and count the whole day again.
+    /// Keeps the counters from falling below what was written at a stored position that counted spans by their start,
+    /// including long spans that had not ended. Prometheus would take a lower value for a reset, and count the whole
+    /// day again.
     pub(super) fn set_minimums(&mut self, until: i64, written: TotalsByName) {
         for (name, values) in written {
             let counters = self.counters.entry(name).or_default();

@@ -53,7 +53,7 @@ pub(super) async fn read_reports(storage: &UiStorageBackend) -> Vec<(u64, Reject
 impl TenantRejections {
     /// Adds up the entries of `tenant`, and drops those of all other tenants.
     pub(super) fn from_reports(mut reports: Vec<(u64, RejectionReport)>, tenant: TenantId, now: UnixNanos) -> Self {
-        // Each storage node returns its own copy of a report. Those of earlier releases also return other topics.
+        // Each storage node returns its own copy of a report. Select nodes publish empty ones.
         reports.retain(|(_, report)| report.created_at > 0);
         reports.sort_by_key(|(sender, report)| (*sender, Reverse(report.created_at)));
         reports.dedup_by_key(|(sender, _)| *sender);

@@ -35,8 +35,8 @@ pub(super) fn root_test(left: &SpanExpr, op: CompareOp, right: &SpanExpr) -> Opt
     }
 }
 
-/// Releases up to 0.5.0 documented `nestedSetParent = -1 && span:parentID != nil` as the search for orphans. It keeps
-/// that meaning, because it could match nothing otherwise.
+/// Reads `nestedSetParent = -1 && span:parentID != nil` as the search for orphans, because it could match nothing
+/// otherwise.
 pub(super) fn rewrite_orphan_search(conditions: &[FieldExpr], filters: &mut [SpanFilter]) {
     let position = |intrinsic: IntrinsicField, expected: SpanFilter| {
         let mut pairs = conditions.iter().zip(&*filters);

@@ -59,6 +59,7 @@ struct FakeStorageNode {
     states: watch::Sender<Option<Arc<ClusterState>>>,
     /// The wire schemas that the node offers to callers.
     schemas: Mutex<Vec<u32>>,
+    release: Mutex<&'static str>,
     is_addr_verified: bool,
 }
 
@@ -74,6 +75,7 @@ impl FakeStorageNode {
             resume: Notify::new(),
             states: watch::Sender::new(None),
             schemas: Mutex::new(WireSchema::offered()),
+            release: Mutex::new("1.2.3"),
             is_addr_verified: true,
         })
     }
@@ -179,7 +181,7 @@ impl StorageServiceHost for FakeStorageNode {
     fn handshake(&self) -> NodeHandshake {
         NodeHandshake {
             protocol: PROTOCOL_VERSION,
-            release: "1.2.3".to_owned(),
+            release: (*self.release.lock()).to_owned(),
             commit: "1a2b3c4d".to_owned(),
             node: NodeId(u64::MAX),
             zone: "z".to_owned(),
@@ -344,6 +346,21 @@ async fn node_is_only_queried_in_a_schema_that_it_supports() {
         "{rejected:?}"
     );
     *fake.schemas.lock() = vec![5, 77];
+    assert_eq!(collect_results(&node).await.len(), 1);
+}
+
+#[tokio::test]
+async fn a_node_that_is_too_old_is_named_although_it_shares_the_schema() {
+    let fake = FakeStorageNode::new();
+    *fake.release.lock() = "0.6.0";
+    let (_server, node) = start_and_connect(&fake).await;
+    let rejected = node.query(test_query(), QueryContext::unlimited()).await.map(drop);
+    let expected = format!("{} runs release 0.6.0, which is too old", node.addr());
+    assert!(
+        matches!(&rejected, Err(QueryError::Unsupported(reason)) if reason.contains(&expected)),
+        "{rejected:?}"
+    );
+    *fake.release.lock() = "0.7.0";
     assert_eq!(collect_results(&node).await.len(), 1);
 }
 

@@ -18,7 +18,7 @@ const SOLARWINDS_MARKER_KEY: &str = "SampleSource";
 
 /// Allows sampling down to 0.01 %. It is also the most that one request counts if its caller forges both the threshold
 /// and the randomness.
-const DEFAULT_MAX_WEIGHT: u32 = 10_000;
+pub const DEFAULT_MAX_SAMPLING_WEIGHT: u32 = 10_000;
 
 /// Everything that the sampling weight of a span depends on, besides the span.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -29,25 +29,15 @@ pub struct SamplingSettings {
 }
 
 impl SamplingSettings {
-    pub fn new(sources: Vec<SamplingSource>, max_weight: Option<u32>) -> Self {
-        let default_max = if sources.contains(&SamplingSource::Legacy) {
-            MAX_WEIGHT
-        } else {
-            DEFAULT_MAX_WEIGHT
-        };
-        let max_weight = max_weight.unwrap_or(default_max).clamp(1, MAX_WEIGHT);
+    pub fn new(sources: Vec<SamplingSource>, max_weight: u32) -> Self {
+        let max_weight = max_weight.clamp(1, MAX_WEIGHT);
         Self { sources, max_weight }
-    }
-
-    /// Returns the fixed rules of release 0.4.0.
-    pub fn legacy() -> Self {
-        Self::new(vec![SamplingSource::Legacy], None)
     }
 }
 
 impl Default for SamplingSettings {
     fn default() -> Self {
-        Self::new(SamplingSource::defaults(), None)
+        Self::new(SamplingSource::defaults(), DEFAULT_MAX_SAMPLING_WEIGHT)
     }
 }
 
@@ -131,13 +121,13 @@ impl SamplingRules {
     pub fn new(settings: SamplingSettings) -> Self {
         let mut readers = Vec::new();
         let mut rank = 0;
-        for source in settings.sources.iter().flat_map(SamplingSource::applied) {
-            if source.is_sample_rate() && !settings.sources.contains(&SamplingSource::Legacy) {
+        for source in settings.sources.iter().filter_map(SamplingSource::applied) {
+            if source.is_sample_rate() {
                 let marker = RateInput::Span(SOLARWINDS_MARKER_KEY.into());
-                add_source(&mut readers, marker, &source, SourceRole::SolarWindsMarker);
+                add_source(&mut readers, marker, source, SourceRole::SolarWindsMarker);
             }
-            for input in inputs(&source, true) {
-                add_source(&mut readers, input, &source, SourceRole::Applied { rank });
+            for input in inputs(source, true) {
+                add_source(&mut readers, input, source, SourceRole::Applied { rank });
                 rank += 1;
             }
         }

@@ -56,8 +56,6 @@ impl SamplingSigns {
     pub const NONE: Self = Self(0);
     pub const INCONSISTENT_THRESHOLD: Self = Self(1);
     pub const ABOVE_MAX_WEIGHT: Self = Self(1 << 1);
-    /// A storage node of an earlier release has applied its own rules.
-    pub const OTHER_RULES: Self = Self(1 << 2);
     pub const UNWEIGHTED_CHILD: Self = Self(1 << 3);
     /// A span with a weight above 1 counts once, because the query does not extrapolate. Rollups never store this.
     pub const NOT_EXTRAPOLATED: Self = Self(1 << END_OF_SOURCE_BITS);
@@ -147,10 +145,6 @@ impl SamplingSigns {
             (
                 self.contains(Self::SOLARWINDS_RATE),
                 "some spans count once because their SampleRate is that of SolarWinds, which is not applied",
-            ),
-            (
-                self.contains(Self::OTHER_RULES),
-                "some storage nodes ignore --search.samplingSources until they are upgraded",
             ),
         ] {
             if applies {

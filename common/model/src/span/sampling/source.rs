@@ -87,11 +87,18 @@ impl fmt::Display for RateSource {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "expected one-in:ATTRIBUTE, probability:ATTRIBUTE, percent:ATTRIBUTE, tracestate, tracestate-unchecked, \
-     tracestate-p, tracestate-elastic, jaeger, ignore:SOURCE or legacy, got {0:?}"
-)]
-pub struct InvalidSamplingSource(String);
+pub enum InvalidSamplingSource {
+    #[error(
+        "expected one-in:ATTRIBUTE, probability:ATTRIBUTE, percent:ATTRIBUTE, tracestate, tracestate-unchecked, \
+         tracestate-p, tracestate-elastic, jaeger or ignore:SOURCE, got {0:?}"
+    )]
+    Unknown(String),
+    #[error(
+        "legacy was removed: use tracestate-unchecked,jaeger,one-in:sampleRate,one-in:SampleRate with \
+         --search.maxSamplingWeight=1000000"
+    )]
+    Legacy,
+}
 
 impl FromStr for RateSource {
     type Err = InvalidSamplingSource;
@@ -107,7 +114,8 @@ impl FromStr for RateSource {
             (_, Some(("one-in", key))) => Self::OneIn(key.into()),
             (_, Some(("probability", key))) => Self::Probability(key.into()),
             (_, Some(("percent", key))) => Self::Percent(key.into()),
-            _ => return Err(InvalidSamplingSource(text.to_owned())),
+            ("legacy", _) => return Err(InvalidSamplingSource::Legacy),
+            _ => return Err(InvalidSamplingSource::Unknown(text.to_owned())),
         })
     }
 }
@@ -118,7 +126,7 @@ pub enum SamplingSource {
     Applied(RateSource),
     /// The source causes no warning.
     Ignored(RateSource),
-    /// The sources of release 0.4.0, which had no such setting.
+    /// Occurs only in the settings of stored rollups. No query has it, so none uses their weights.
     Legacy,
 }
 
@@ -131,16 +139,10 @@ impl SamplingSource {
         ]
     }
 
-    pub(super) fn applied(&self) -> Vec<RateSource> {
+    pub(super) fn applied(&self) -> Option<&RateSource> {
         match self {
-            Self::Applied(source) => vec![source.clone()],
-            Self::Ignored(_) => Vec::new(),
-            Self::Legacy => vec![
-                RateSource::UncheckedThreshold,
-                RateSource::Jaeger,
-                RateSource::OneIn("sampleRate".into()),
-                RateSource::OneIn("SampleRate".into()),
-            ],
+            Self::Applied(source) => Some(source),
+            Self::Ignored(_) | Self::Legacy => None,
         }
     }
 }
@@ -162,7 +164,6 @@ impl FromStr for SamplingSource {
         let text = text.trim();
         match text.strip_prefix("ignore:") {
             Some(source) => source.parse().map(Self::Ignored),
-            None if text == "legacy" => Ok(Self::Legacy),
             None => text.parse().map(Self::Applied),
         }
     }

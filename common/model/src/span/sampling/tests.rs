@@ -10,7 +10,7 @@ use crate::value::{AttrValue, Attribute};
 
 fn rules(sources: &str) -> SamplingRules {
     let sources = sources.split(',').map(|source| source.parse().unwrap());
-    SamplingRules::new(SamplingSettings::new(sources.collect(), None))
+    SamplingRules::new(SamplingSettings::new(sources.collect(), DEFAULT_MAX_SAMPLING_WEIGHT))
 }
 
 /// Asserts the weight of a span, and a part of its warning. An empty part means that there is no warning.
@@ -35,7 +35,12 @@ fn span(trace_state: &str, attributes: &[(&str, AttrValue)]) -> Span {
 }
 
 #[test]
-fn legacy_gives_the_weights_of_the_release_without_the_setting() {
+fn the_first_source_with_a_valid_value_gives_the_weight() {
+    let mut settings = rules("tracestate-unchecked,jaeger,one-in:sampleRate,one-in:SampleRate")
+        .settings()
+        .clone();
+    settings.max_weight = MAX_WEIGHT;
+    let rules = SamplingRules::new(settings);
     let jaeger = |sampler: &str, param| vec![(SAMPLER_TYPE_KEY, sampler.into()), (SAMPLER_PARAM_KEY, param)];
     let rate = |value| vec![("SampleRate", value)];
     let both = [jaeger("probabilistic", 0.5.into()), rate(7i64.into())].concat();
@@ -62,7 +67,7 @@ fn legacy_gives_the_weights_of_the_release_without_the_setting() {
         ("", rate("NaN".into()), 1),
         ("", rate("inf".into()), 1),
     ] {
-        let weight = rules("legacy").weigh(&span(trace_state, &attributes)).weight;
+        let weight = rules.weigh(&span(trace_state, &attributes)).weight;
         assert_eq!(weight, expected, "{trace_state} {attributes:?}");
     }
 }
@@ -160,7 +165,6 @@ fn the_marker_of_solarwinds_cancels_only_the_sample_rate() {
     let marker = ("SampleSource", AttrValue::Int(6));
     let sampled = span("", &[("SampleRate", AttrValue::Int(10_000)), marker.clone()]);
     assert_weight(&SamplingRules::default(), &sampled, 1, "SolarWinds");
-    assert_eq!(rules("legacy").weigh(&sampled).weight, 10_000);
     assert_weight(&SamplingRules::default(), &span("ot=th:c", &[marker]), 4, "");
 }
 
@@ -243,13 +247,13 @@ fn whole_sampled_traces_do_not_hide_another_source_that_only_roots_record() {
 
 #[test]
 fn sources_are_printed_as_they_are_parsed() {
-    for text in ["legacy", "tracestate-unchecked", "ignore:percent:a:b"] {
+    for text in ["tracestate-unchecked", "ignore:percent:a:b"] {
         assert_eq!(text.parse::<SamplingSource>().unwrap().to_string(), text);
     }
     for (source, sign) in signs::known_sources() {
         assert!(sign.warning().unwrap().ends_with(&format!("({source})")));
     }
-    for text in ["", "SampleRate", "one-in:", "ignore:legacy", "jaeger:x"] {
+    for text in ["", "SampleRate", "one-in:", "legacy", "ignore:legacy", "jaeger:x"] {
         assert!(text.parse::<SamplingSource>().is_err(), "{text}");
     }
 }

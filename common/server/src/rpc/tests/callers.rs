@@ -62,18 +62,22 @@ fn secret_rotates_in_three_steps_without_rejections() {
 }
 
 #[test]
-fn multi_line_secret_is_compatible_with_the_first_release() {
-    for file in [&b" of two\nlines \n"[..], b"of\nbytes \xff"] {
-        // That release sends and compares a single value: the entire file.
-        let first_release = NodeCredentials::new(SharedSecret::new(file.trim_ascii()));
-        let node = from_secret_file(file);
-        assert!(
-            node.check_headers(&headers(&first_release), RequiredMetadata::Protocol)
-                .is_ok()
-        );
-        let presented = headers(&node).get(SECRET_HEADER).cloned();
-        assert_eq!(presented, headers(&first_release).get(SECRET_HEADER).cloned());
-    }
+fn a_binary_file_is_one_secret() {
+    let file = b"of\nbytes \xff";
+    let sender = NodeCredentials::new(SharedSecret::new(file));
+    let checked = from_secret_file(file).check_headers(&headers(&sender), RequiredMetadata::Protocol);
+    assert!(checked.is_ok());
+}
+
+#[test]
+fn a_valid_secret_may_follow_another_value() {
+    let mut presented = headers(&secret("sesame\nother"));
+    presented.append(SECRET_HEADER, headers(&secret("sesame"))[SECRET_HEADER].clone());
+    assert!(
+        secret("sesame")
+            .check_headers(&presented, RequiredMetadata::Protocol)
+            .is_ok()
+    );
 }
 
 #[test]
@@ -93,19 +97,6 @@ fn a_secret_may_be_saved_in_any_encoding() {
         );
         assert!(
             secret("sesame")
-                .check_headers(&headers(&node), RequiredMetadata::Protocol)
-                .is_ok(),
-            "{file:?}"
-        );
-        // Earlier releases use the raw bytes.
-        let released = NodeCredentials::new(SharedSecret::new(file.trim_ascii()));
-        assert!(
-            node.check_headers(&headers(&released), RequiredMetadata::Protocol)
-                .is_ok(),
-            "{file:?}"
-        );
-        assert!(
-            released
                 .check_headers(&headers(&node), RequiredMetadata::Protocol)
                 .is_ok(),
             "{file:?}"

@@ -22,7 +22,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 use tonic::{Request, Status, Streaming};
 
-/// How long no stream is opened after one has failed, for example because the node's release lacks the call.
+/// How long no stream is opened after one has failed.
 const REOPEN_DELAY: Duration = Duration::from_secs(10);
 
 /// A stream is abandoned at this age, even if outcomes are missing.

@@ -179,7 +179,7 @@ impl ExtentReader {
     /// Starts the first attempts.
     fn start(&mut self, preferred: Option<NodeId>, pending: PendingExtent) -> Result<(), QueryError> {
         let state = self.fanout.state()?;
-        // The node was chosen in an earlier state. Nodes of earlier releases trust a query with the current version.
+        // The node was chosen in an earlier state. It may no longer be usable, or hold the extent.
         let can_read = |id: &NodeId| self.fanout.is_usable(&state, *id) && state.holds(*id, &pending.extent);
         if let Some(id) = preferred.filter(can_read) {
             self.spawn_attempt(&state, id, pending, LastResort(false));

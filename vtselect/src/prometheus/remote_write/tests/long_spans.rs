@@ -121,7 +121,7 @@ async fn counters_do_not_decrease_after_an_upgrade() {
 }
 
 #[test]
-fn earlier_releases_resume_from_the_stored_position() {
+fn a_stored_position_tells_how_long_spans_were_counted() {
     let stored = WritePosition::encode(START);
     assert_eq!(stored - stored % 1_000, START);
     let position = |is_by_start| WritePosition {

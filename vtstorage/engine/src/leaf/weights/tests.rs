@@ -1,5 +1,5 @@
 use crate::leaf::aggregate::tests::{comparable, groups};
-use crate::leaf::testing::NOON;
+use crate::leaf::testing::{NOON, many_sources};
 use crate::leaf::tests::{SpanLayout, plan, run_plan, view};
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::sampling::{SamplingRules, SamplingSettings};
@@ -195,7 +195,7 @@ fn sampling_weights_match_the_reference() {
             let view = view(&spans, layout);
             // Later runs find the calls of the earlier ones in the cache.
             let default = Some(SamplingSettings::default());
-            for settings in [default.clone(), None, Some(SamplingSettings::legacy()), default] {
+            for settings in [default.clone(), None, Some(many_sources()), default] {
                 let new_context = || {
                     QueryContext::unlimited().with_options(PlanOptions {
                         sampling: settings.clone().map(SamplingRules::new),

@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn rules_change_only_when_queries_have_stopped_using_them() {
-        let old = SamplingRules::new(SamplingSettings::legacy());
+        let old = SamplingRules::new(SamplingSettings::new(Vec::new(), 1));
         let new = SamplingRules::default();
         let sampling = RollupSampling::new(SamplingSettings::default());
         let start = Instant::now();

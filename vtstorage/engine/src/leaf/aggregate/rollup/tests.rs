@@ -9,13 +9,14 @@ mod rebalancing;
 
 use super::{ReaderRole, RollupMaintenance, RollupSources};
 use crate::leaf::query::LeafQuery;
+use crate::leaf::testing::many_sources;
 use crate::leaf::{ColdPartitions, CorruptionFlag, execute};
 use crate::store::Engine;
 use crate::store::testing::{TODAY, noon, open, trace_id, write_spans};
 use common_cluster::{Extent, Slot};
 use common_macros::boxed_async;
 use common_model::ids::{SpanId, TenantId};
-use common_model::span::sampling::{SamplingRules, SamplingSettings};
+use common_model::span::sampling::SamplingRules;
 use common_model::span::{Resource, Span, SpanKind, StatusCode};
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::{AttrValue, Attribute};
@@ -400,7 +401,7 @@ async fn rollups_follow_the_sampling_rules_of_queries_and_keep_their_warnings() 
     engine.force_flush().await.unwrap();
     let extent = Extent::all(SLOTS);
     let options = PlanOptions {
-        sampling: Some(SamplingRules::new(SamplingSettings::legacy())),
+        sampling: Some(SamplingRules::new(many_sources())),
         ..PlanOptions::default()
     };
     // The first rollups are built before any query, with the default rules.
