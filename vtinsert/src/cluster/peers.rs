@@ -234,7 +234,7 @@ impl StoragePeers {
                     self.probe_in_background(id, peer.clone(), write.clone(), WriteAttemptKind::DirectProbe);
                 }
                 match self.relay(id, &peer, write.clone()).await {
-                    // The other nodes cannot reach it either, or they run a release that does not support relaying.
+                    // The other nodes cannot reach it either.
                     Err(WriteError::Unavailable(_)) => self.write(id, peer, write, WriteAttemptKind::Probe).await,
                     result => result,
                 }

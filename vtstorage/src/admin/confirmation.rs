@@ -156,7 +156,7 @@ impl BackgroundJob for ConfirmationJob {
                     return Ok(());
                 };
                 let command = confirming_command(change, &state);
-                metadata.commit_when_supported(command).await?;
+                metadata.commit_for_admin(command).await?;
                 change
             }
         };

@@ -198,7 +198,7 @@ impl SettingsApi {
 
     pub(super) async fn execute(&self, command: ClusterCommand) -> Result<(), MetadataError> {
         if !self.is_standalone() {
-            return self.metadata.commit_when_supported(command).await;
+            return self.metadata.commit_for_admin(command).await;
         }
         match command {
             // Disk limits belong to the node. A cluster only relays the confirmation to it.

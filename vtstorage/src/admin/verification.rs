@@ -29,14 +29,12 @@ pub(super) struct VerificationApiDoc;
     tag = "cluster",
     responses(
         (status = 200, description = "The verification was requested", body = VerifyResponse),
-        (status = 409, description = "Some storage node runs a release without verification", body = AdminErrorResponse),
         (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
     )
 )]
 pub(super) async fn verify(State(api): State<AdminApiState>) -> Response {
     match request_round(&api.cluster).await {
         Ok(round) => json_response(StatusCode::OK, VerifyResponse { round }),
-        Err(ProposeError::Rejected(error)) => error_response(StatusCode::CONFLICT, error),
         Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
     }
 }

@@ -24,7 +24,7 @@ pub(super) const ERASURES_FOLDER: &str = "erasures";
 /// Files are stored in chunks of this size, so that memory and the cost of a retry are bounded.
 pub(super) const CHUNK_BYTES: u64 = 16 << 20;
 
-/// The record of a backup. Release 0.4.0 ignores the fields that have a default, and does not write them.
+/// The record of a backup. Those of release 0.4.0 lack the fields that have a default.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(super) struct BackupRecord {
     /// Names the folders of the objects that this backup uploads. It is never used again, unlike the backup's name.

@@ -282,7 +282,7 @@ impl BackupService {
             to: new_id,
         };
         self.metadata
-            .commit_when_supported(ClusterCommand::BackupOwner(change))
+            .commit_for_admin(ClusterCommand::BackupOwner(change))
             .await?;
         tracing::warn!(
             former_id = owner.deployment,

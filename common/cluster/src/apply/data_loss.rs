@@ -342,11 +342,7 @@ mod tests {
             }
             let mut earlier = state_with(FeatureLevel::HINT_HOLDERS, [vec![STALE], vec![IN_SYNC]], true);
             apply(&mut earlier, &loss).unwrap();
-            assert_eq!(
-                missing_slots(&earlier),
-                [],
-                "nodes of an earlier release reach the same state"
-            );
+            assert_eq!(missing_slots(&earlier), [], "a stored log leads to the same state");
         }
     }
 

@@ -161,8 +161,7 @@ pub trait StorageNode: Send + Sync + 'static {
     /// Forwards a write to `target` for a writer that cannot reach it directly, and returns that node's response.
     ///
     /// # Errors
-    /// As for [`Self::write`]. Also [`WriteError::Unavailable`] if this node cannot reach the target or runs a release
-    /// without relaying.
+    /// As for [`Self::write`]. Also [`WriteError::Unavailable`] if this node cannot reach the target.
     async fn relay(&self, _target: NodeId, _write: ReplicaWrite) -> Result<(), WriteError> {
         Err(WriteError::Unavailable("this node does not relay writes".to_owned()))
     }
@@ -191,7 +190,7 @@ pub trait StorageNode: Send + Sync + 'static {
     }
 
     /// Stores a notice until its sender replaces it, or for an hour, and returns the notices of the other senders
-    /// on the same topic. Earlier releases return those of all topics.
+    /// on the same topic.
     async fn exchange_notices(&self, _: InsertNodeNotice) -> Result<Vec<InsertNodeNotice>, WriteError> {
         Err(WriteError::Unavailable(
             "this node does not relay messages between nodes".to_owned(),

@@ -42,7 +42,7 @@ pub struct DownsamplingState {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub reopened: BTreeMap<Date, Epoch>,
     /// The first writable day of the standalone store that has created the cluster, until its state is imported. No
-    /// command depends on this, so members of a release without it still reach the same state.
+    /// command depends on this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standalone_closed_before: Option<Date>,
 }

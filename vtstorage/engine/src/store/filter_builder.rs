@@ -188,7 +188,7 @@ impl FilterBuilder {
         Ok(is_unchanged && !filters.filters.iter().any(|stored| stored.is_damaged()))
     }
 
-    /// Deletes unreadable filters, and those of blocks that were quarantined or that an earlier release has replaced.
+    /// Deletes unreadable filters, and those of blocks that were quarantined or no longer exist.
     fn remove_obsolete(&self, day: Date) -> Result<(), StorageError> {
         let filters = self.blocks.group_filters().partition(day)?;
         let is_obsolete =

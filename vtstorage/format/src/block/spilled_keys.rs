@@ -1,8 +1,8 @@
 //! The list of the keys in a table's spill column. It lets queries for all other keys skip that column, and lists
 //! attribute names without reading values.
 //!
-//! A long list is stored as the `filter` of the spill column, which earlier releases neither write nor read. Where it
-//! is missing, readers compute it from the column.
+//! A long list is stored as the `filter` of the spill column. Where it is missing, readers compute it from the
+//! column.
 
 use crate::batch::{CellKind, spilled_attributes};
 use crate::codec::{compress_page, decompress_page};

@@ -8,9 +8,7 @@ mod raft;
 pub use local::LocalMetadataStore;
 pub(crate) use raft::RaftMetadataStore;
 
-use common_cluster::{
-    ClusterCommand, ClusterState, CommandRejection, ErasureAdmin, Extent, NodeId, NodeTenantUsage, Slot, SlotSet,
-};
+use common_cluster::{ClusterCommand, ClusterState, ErasureAdmin, Extent, NodeId, NodeTenantUsage, Slot, SlotSet};
 use common_macros::boxed_async;
 use common_model::date::Date;
 use common_model::ids::TenantId;
@@ -19,7 +17,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 use vtstorage_disk::error::StorageError;
 use vtstorage_raft::ProposeError;
 
@@ -27,9 +25,6 @@ use vtstorage_raft::ProposeError;
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The same for an admin request, which `vtctl` waits ten seconds for.
 const ADMIN_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum time for a new or just upgraded cluster to find out that all its nodes support a command.
-const FEATURE_LEVEL_TIMEOUT: Duration = Duration::from_secs(5);
-const FEATURE_LEVEL_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The reason why the metadata could not be read or changed.
 #[derive(Debug, thiserror::Error)]
@@ -134,20 +129,9 @@ impl dyn MetadataStore {
         Ok(())
     }
 
-    /// Like `commit`, for an operator's command. It is retried while a new cluster does not yet know that all
-    /// nodes support it.
-    pub(crate) async fn commit_when_supported(&self, command: ClusterCommand) -> Result<(), MetadataError> {
-        let deadline = Instant::now() + FEATURE_LEVEL_TIMEOUT;
-        let version = loop {
-            match self.propose(command.clone()).await {
-                Err(MetadataError::Propose(ProposeError::Rejected(CommandRejection::UnsupportedLevel(_))))
-                    if Instant::now() < deadline =>
-                {
-                    sleep(FEATURE_LEVEL_RETRY_INTERVAL).await;
-                }
-                outcome => break outcome?,
-            }
-        };
+    /// Like `commit`, with the shorter wait of an admin request.
+    pub(crate) async fn commit_for_admin(&self, command: ClusterCommand) -> Result<(), MetadataError> {
+        let version = self.propose(command).await?;
         self.wait_for_version(version, ADMIN_CATCH_UP_TIMEOUT).await;
         Ok(())
     }

@@ -71,9 +71,7 @@ impl TenantPolicyService {
     }
 
     pub(super) async fn commit(&self, change: TenantChange) -> Result<(), MetadataError> {
-        self.metadata
-            .commit_when_supported(ClusterCommand::Tenant(change))
-            .await
+        self.metadata.commit_for_admin(ClusterCommand::Tenant(change)).await
     }
 
     /// Collects the usage of these tenants, on local disks and in object storage.

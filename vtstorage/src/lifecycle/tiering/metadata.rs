@@ -109,11 +109,11 @@ impl TieringMetadata {
 
     pub(super) async fn reopen_final(&self, reopening: PartitionReopening) -> Result<(), TieringError> {
         let command = ClusterCommand::ReopenFinalPartitions(reopening);
-        Ok(self.store.commit_when_supported(command).await?)
+        Ok(self.store.commit_for_admin(command).await?)
     }
 
     pub(super) async fn reopen(&self, reopening: PartitionReopening) -> Result<(), TieringError> {
         let command = ClusterCommand::ReopenPartitions(reopening);
-        Ok(self.store.commit_when_supported(command).await?)
+        Ok(self.store.commit_for_admin(command).await?)
     }
 }

@@ -317,11 +317,7 @@ impl TieringService {
             _ if !is_shared => tiering.read_before,
             Some(version) => tiering.read_before_at(version).ok_or_else(concurrent_move_error)?,
             None if tiering.read_before_history.is_empty() => tiering.read_before,
-            None => {
-                let reason = "rebalancing and a move to the bucket are running at the same time: upgrade vtselect, or retry \
-                     later";
-                return Err(QueryError::Storage(reason.to_owned()));
-            }
+            None => return Err(concurrent_move_error()),
         };
         Ok((tiering, first_local_day))
     }

@@ -83,7 +83,6 @@ impl TieringService {
         reopening: PartitionReopening,
         snapshot: &TieringSnapshot,
     ) -> Result<(), TieringError> {
-        // Nodes of earlier releases also support this command.
         if reopening
             .check(&snapshot.context.downsampling, &snapshot.tiering)
             .is_ok()
