@@ -10,12 +10,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 rust_parts=(
   'crates                not package(tests)'
   'answers               binary(answers)'
-  'upgrade-0.1.0         test(/^rolling_upgrade::.*_0_1_0_/)'
-  'upgrade-0.3.0         test(/^rolling_upgrade::.*_0_3_0_/)'
-  'upgrade-0.4.0         test(/^rolling_upgrade::.*_0_4_0_/)'
-  'upgrade-0.5.0         test(/^rolling_upgrade::.*_0_5_0_/)'
-  'upgrade-0.6.0         test(/^rolling_upgrade::.*_0_6_0_/)'
-  'upgrade-latest        test(/^rolling_upgrade::/)'
+  'upgrade               test(/^rolling_upgrade::/)'
   'cluster-long          binary(cluster) and test(/::long::/)'
   'cluster               binary(cluster)'
   'simulation-network    test(=no_fault_breaks_a_promise)'

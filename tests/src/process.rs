@@ -399,6 +399,11 @@ impl Server {
         options.run()
     }
 
+    /// Runs the binary in `folder` on this server's data until it exits, to test a refused downgrade.
+    pub fn run_release(&self, folder: &Path) -> ProcessOutput {
+        self.options.clone().data_dir(&self.data_dir).binary_dir(folder).run()
+    }
+
     /// Starts the server again on the same data with different options.
     pub fn start_again_with(&mut self, options: ServerOptions) {
         self.options = options;

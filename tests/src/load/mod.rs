@@ -13,7 +13,7 @@ use self::spans::{otlp_span, span_name};
 use crate::process::{Client, Server, TEST_TIMEOUT};
 use prost::Message;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -86,6 +86,7 @@ pub struct Workload {
     exit_expected: AtomicBool,
     placement_changes: AtomicBool,
     stopped: AtomicBool,
+    failed_exports: AtomicUsize,
 }
 
 impl Workload {
@@ -102,6 +103,7 @@ impl Workload {
             exit_expected: AtomicBool::new(false),
             placement_changes: AtomicBool::new(false),
             stopped: AtomicBool::new(false),
+            failed_exports: AtomicUsize::new(0),
         }
     }
 
@@ -187,6 +189,7 @@ impl Workload {
                     ExportOutcome::Failed(reason) => {
                         assert_eq!(failed, None, "an export fails after a retry: {reason}");
                         failed = Some(reason);
+                        self.failed_exports.fetch_add(1, Ordering::SeqCst);
                         std::thread::sleep(Duration::from_millis(100));
                     }
                 }
@@ -196,6 +199,11 @@ impl Workload {
             }
             throttle(started.elapsed(), pause);
         }
+    }
+
+    /// Returns the number of requests that [`Self::run_on_cluster`] had to retry after a failure.
+    pub fn failed_exports(&self) -> usize {
+        self.failed_exports.load(Ordering::SeqCst)
     }
 
     /// Sends requests until stopped, and retries each of them until it is acknowledged, whatever the failure.

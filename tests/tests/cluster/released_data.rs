@@ -10,6 +10,7 @@ mod lease;
 mod lifecycle;
 mod moved_spans;
 mod partial_erasure;
+mod raft_log;
 pub(crate) mod releases;
 mod rollups;
 pub(crate) mod startup;

@@ -1,7 +1,5 @@
-//! A cluster is upgraded node by node from an earlier release, in the documented order: storage nodes first, then
+//! A cluster is upgraded node by node from the last release, in the documented order: storage nodes first, then
 //! insert and select nodes.
-//!
-//! `scripts/test-long.sh` selects tests by the version in their names, so that each of its parts compiles one release.
 
 use super::killed_in_transfer::{slow_transfer_layout, wait_for_transfer};
 use super::network_partition::with_network;
@@ -10,60 +8,11 @@ use super::released_data::released_dir;
 use super::released_data::releases::LAST_RELEASE;
 use super::under_load;
 use serde_json::json;
+use std::path::Path;
 use tests::cluster::{Cluster, ClusterLayout, SECRET};
 use tests::documents::{ManualPage, OperatorShell};
-use tests::process::Server;
+use tests::process::{Server, ServerOptions};
 use tests::release;
-
-#[test]
-fn nodes_of_release_0_1_0_serve_with_current_nodes() {
-    upgrade_from("3e252c0");
-}
-
-#[test]
-fn nodes_of_release_0_3_0_serve_with_current_nodes() {
-    upgrade_from("f98425a6");
-}
-
-#[test]
-fn nodes_of_release_0_4_0_serve_with_current_nodes() {
-    upgrade_from("5fe604ee");
-}
-
-#[test]
-fn nodes_of_release_0_5_0_serve_with_current_nodes() {
-    upgrade_from("ba235f1a");
-}
-
-#[test]
-fn nodes_of_release_0_6_0_serve_with_current_nodes() {
-    upgrade_from("efdfd6df");
-}
-
-#[test]
-fn nodes_of_the_last_release_serve_with_current_nodes() {
-    upgrade_from(LAST_RELEASE);
-}
-
-#[test]
-fn rebalancing_that_release_0_4_0_began_continues_during_the_upgrade() {
-    upgrade_during_rebalancing("5fe604ee");
-}
-
-#[test]
-fn rebalancing_that_release_0_5_0_began_continues_during_the_upgrade() {
-    upgrade_during_rebalancing("ba235f1a");
-}
-
-#[test]
-fn rebalancing_that_release_0_6_0_began_continues_during_the_upgrade() {
-    upgrade_during_rebalancing("efdfd6df");
-}
-
-#[test]
-fn rebalancing_that_the_last_release_began_continues_during_the_upgrade() {
-    upgrade_during_rebalancing(LAST_RELEASE);
-}
 
 #[test]
 fn the_deployments_of_a_federation_are_upgraded_from_the_last_release_in_any_order() {
@@ -141,9 +90,10 @@ fn wait_until_ready(cluster: &Cluster, storage_node: usize) {
     cluster.wait_in_sync();
 }
 
-fn upgrade_during_rebalancing(commit: &str) {
+#[test]
+fn rebalancing_that_the_last_release_began_continues_during_the_upgrade() {
     const TARGET: usize = 3;
-    let Some(bin_dir) = release::binary_dir(commit) else {
+    let Some(bin_dir) = release::binary_dir(LAST_RELEASE) else {
         return;
     };
     let _turn = under_load::acquire_cluster_permit();
@@ -191,14 +141,14 @@ fn upgrade_as_documented(node: &mut Server) {
     node.start_upgraded();
 }
 
-/// Upgrades a cluster from `commit`, so that nodes of that release and of the current build are members side by side.
-fn upgrade_from(commit: &str) {
-    let Some(bin_dir) = release::binary_dir(commit) else {
+#[test]
+fn nodes_of_the_last_release_serve_with_current_nodes() {
+    let Some(bin_dir) = release::binary_dir(LAST_RELEASE) else {
         return;
     };
     let _turn = under_load::acquire_cluster_permit();
     let layout = ClusterLayout {
-        binary_dir: Some(bin_dir),
+        binary_dir: Some(bin_dir.clone()),
         ..ClusterLayout::default().stateless_nodes(2)
     };
     let mut cluster = layout.clone().start();
@@ -217,6 +167,8 @@ fn upgrade_from(commit: &str) {
             check(&early_select);
             check(&cluster.select[0]);
         }
+        // From here on, a client may find its insert node stopped, and must send the request to the other one.
+        assert_eq!(load.failed_exports(), 0);
         for node in cluster.insert.iter_mut().chain(&mut cluster.select) {
             assert!(node.stop().success());
             node.start_upgraded();
@@ -229,4 +181,25 @@ fn upgrade_from(commit: &str) {
     });
     load.check(&cluster.select[0]);
     cluster.wait_for_equal_digests();
+
+    assert!(cluster.storage[0].stop().success());
+    assert_refused_by(&bin_dir, &cluster.storage[0]);
+}
+
+#[test]
+fn the_last_release_refuses_the_directory_of_an_upgraded_single_node() {
+    let Some(bin_dir) = release::binary_dir(LAST_RELEASE) else {
+        return;
+    };
+    let mut server = ServerOptions::default().binary_dir(&bin_dir).start();
+    assert!(server.stop().success());
+    server.start_upgraded();
+    assert!(server.stop().success());
+    assert_refused_by(&bin_dir, &server);
+}
+
+fn assert_refused_by(bin_dir: &Path, stopped: &Server) {
+    let refused = stopped.run_release(bin_dir);
+    let names_the_format = refused.stderr.contains("the data directory has format version");
+    assert!(!refused.status.success() && names_the_format, "{}", refused.stderr);
 }

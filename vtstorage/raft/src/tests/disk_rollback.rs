@@ -5,7 +5,7 @@ use super::set_replication_factor;
 use super::stale_markers::mark_stale_with_hint;
 use crate::ClusterNode;
 use crate::disk::MemoryDisk;
-use common_cluster::{ClusterCommand, ClusterState, FeatureLevel, HeartbeatReports, replication_status};
+use common_cluster::{ClusterCommand, ClusterState, HeartbeatReports, replication_status};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -68,12 +68,11 @@ async fn target_of_lost_hints_is_repaired_from_other_replicas() {
 /// A snapshot of a machine: the node's index, its Raft metadata, and the last sync marker of its WAL.
 struct MachineImage(usize, MemoryDisk, u64);
 
-/// Starts a cluster that supports rollback detection, and whose nodes have stored some spans.
+/// Starts a cluster whose nodes have stored some spans.
 async fn start_cluster(nodes: usize) -> RaftTestCluster {
     let cluster = RaftTestCluster::start_new(TestBackend::Memory, nodes).await;
     cluster.wait_for_voters(if nodes < 3 { 1 } else { 3 }).await;
     cluster.wait_until_in_sync().await;
-    wait_for_state(cluster.node(0), |state| state.level >= FeatureLevel::CONFIRMATIONS).await;
     for index in 0..nodes {
         store_spans(&cluster, index, 10).await;
     }

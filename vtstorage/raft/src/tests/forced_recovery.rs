@@ -3,7 +3,7 @@
 use super::harness::{RaftTestCluster, TEST_TIMEOUT, TestBackend, wait_for_state, wait_until};
 use super::set_replication_factor;
 use crate::ClusterNode;
-use common_cluster::{ClusterCommand, ClusterState, FeatureLevel, HeartbeatReports, NodeId, Slot, replication_status};
+use common_cluster::{ClusterCommand, ClusterState, HeartbeatReports, NodeId, Slot, replication_status};
 use std::sync::Arc;
 use tokio::time::timeout;
 
@@ -296,7 +296,6 @@ async fn force_recovered_node_rejoins_after_a_network_partition() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
     cluster.wait_until_in_sync().await;
-    wait_for_state(cluster.node(0), |state| state.level >= FeatureLevel::CONFIRMATIONS).await;
     let leader = cluster.leader().await;
     let isolated = (leader + 1) % 3;
     cluster.net.isolate(&cluster.hosts[isolated].addr, true);

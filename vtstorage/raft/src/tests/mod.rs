@@ -8,6 +8,7 @@ mod address_changes;
 mod copies;
 mod disk_rollback;
 mod elections;
+mod feature_levels;
 mod forced_recovery;
 mod harness;
 mod hung_disk;

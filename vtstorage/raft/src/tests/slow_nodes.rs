@@ -1,7 +1,7 @@
 //! Tests of how the leader handles nodes that are reported as slow.
 
 use super::harness::{RaftTestCluster, TestBackend, wait_for_state, wait_until};
-use common_cluster::{FeatureLevel, NodeOperation, SLOW_REPORT_INTERVAL};
+use common_cluster::{NodeOperation, SLOW_REPORT_INTERVAL};
 use tokio::time::sleep;
 
 /// Starts three nodes. Returns the indexes of the leader and the two followers.
@@ -9,9 +9,6 @@ async fn start() -> (RaftTestCluster, [usize; 3]) {
     let cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
     cluster.wait_until_in_sync().await;
-    for node in cluster.running() {
-        wait_for_state(node, |state| state.level >= FeatureLevel::SCALE_OUT).await;
-    }
     let leader = cluster.leader().await;
     (cluster, [leader, (leader + 1) % 3, (leader + 2) % 3])
 }
