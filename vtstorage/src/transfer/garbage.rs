@@ -152,8 +152,12 @@ impl GcPass {
         let _guard = lock_extents(context).await;
         let state = context.cluster.newest_state().await?;
         let foreign = self.extent(context, &state);
-        context.cluster.wait_for_live_nodes().await?;
-        let endangered = endangered_slots(&state, &context.cluster.heartbeat_reports());
+        if foreign.is_empty() {
+            return Ok(DiscardProgress::default());
+        }
+        // This node's own copy of the reports may predate damage that the cluster's status already shows.
+        let reports = context.cluster.newest_heartbeat_reports().await?;
+        let endangered = endangered_slots(&state, &reports);
         self.spared_slots.extend(&foreign.slot_set().intersection(&endangered));
         let extent = foreign.within(&foreign.slot_set().without(&endangered));
         if extent.is_empty() {

@@ -331,6 +331,15 @@ impl ClusterNode {
         self.core.live_nodes.reports().unwrap_or_default()
     }
 
+    /// Like [`Self::heartbeat_reports`], but asks the leader, so the result has all that any node has learned so far.
+    ///
+    /// # Errors
+    /// Fails if there is no leader, or if it does not know the live nodes yet.
+    pub async fn newest_heartbeat_reports(&self) -> Result<HeartbeatReports, ProposeError> {
+        let reports = reconcilers::fetch_heartbeat_reports(&self.core).await;
+        reports.ok_or_else(|| ProposeError::Unavailable("the leader has not listed the live nodes".to_owned()))
+    }
+
     /// Records for the heartbeat report whether a transfer to this node is waiting for disk space.
     pub fn set_transfer_waiting(&self, id: u64, is_waiting: bool) {
         let mut waiting = self.core.waiting_transfers.lock();

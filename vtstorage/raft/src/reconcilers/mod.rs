@@ -27,7 +27,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 pub(super) use departures::{watch_departures, watch_own_departure};
-pub(super) use self_report::{catch_up, lease_request, renew_lease, report_changes};
+pub(super) use self_report::{catch_up, fetch_heartbeat_reports, lease_request, renew_lease, report_changes};
 pub(super) use voters::initial_voters;
 
 /// Interval between leadership confirmations. They also serve as the leader's heartbeats to the voters.

@@ -6,8 +6,8 @@ use crate::peer::{LeaseOutcome, LeaseReply, LeaseRequest, NodeDates, Peer, PeerE
 use crate::propose::{ProposeError, member_addr};
 use crate::reconcilers::other_members;
 use common_cluster::{
-    ClusterCommand, ClusterMember, ClusterState, FeatureLevel, HeartbeatReport, LifecycleFlags, NodeId,
-    min_unrelated_permille, must_drop_days,
+    ClusterCommand, ClusterMember, ClusterState, FeatureLevel, HeartbeatReport, HeartbeatReports, LifecycleFlags,
+    NodeId, min_unrelated_permille, must_drop_days,
 };
 use futures::future::join_all;
 use std::sync::Arc;
@@ -103,6 +103,13 @@ async fn renew(core: &ClusterCore, leader: Option<NodeId>) -> Option<bool> {
     }
     core.live_nodes.update(reply.live);
     Some(granted.is_some())
+}
+
+/// Asks the leader for the reports that it has now. Returns `None` if it lists none, or does not respond.
+pub(crate) async fn fetch_heartbeat_reports(core: &ClusterCore) -> Option<HeartbeatReports> {
+    let leader = core.consensus.watch_leadership().current().leader;
+    let reply = timeout(LEADER_RESPONSE_TIMEOUT, request_lease(core, leader)).await;
+    Some(reply.ok()??.ok()?.live).filter(|live| !live.is_empty())
 }
 
 async fn request_lease(core: &ClusterCore, leader: Option<NodeId>) -> Option<Result<LeaseReply, PeerError>> {
