@@ -43,7 +43,13 @@ fn the_node_rejoins_without_a_restart() {
             send_admin_request("/cluster/remove");
             member_count(&cluster) == 2
         });
-        load.run(1, &cluster.insert_urls()[0], 50);
+        // The insert node may not know of the removal yet, so an exporter may need its one retry.
+        let urls = cluster.insert_urls();
+        std::thread::scope(|scope| {
+            let _stop = load.stop_on_drop();
+            scope.spawn(|| load.run_on_cluster(1, &urls, under_load::EXPORT_PAUSE));
+            load.wait_for_more(100);
+        });
 
         let pid = cluster.storage[2].pid();
         network.reconnect(ISOLATED_HOST);

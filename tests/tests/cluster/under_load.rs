@@ -10,7 +10,7 @@ use tests::process::Client;
 /// Number of concurrent exporters.
 const LANES: u8 = 3;
 /// Minimum pause after each export.
-const EXPORT_PAUSE: Duration = Duration::from_millis(40);
+pub const EXPORT_PAUSE: Duration = Duration::from_millis(40);
 
 /// Returns a light load of today's spans.
 pub fn load(tag: u16) -> Workload {
