@@ -1,11 +1,11 @@
 //! `vtctl bucket`: recovery of tiered storage. The node does the work and describes its effect.
 
 use super::connection::NodeHttpClient;
+use super::escaped_output::print_status;
 use super::requests::{self, NodeRequestError};
 use clap::Subcommand;
 use common_server::api::tiering::BucketActionRequest;
 use serde_json::json;
-use std::io::{self, Write as _};
 use std::time::Duration;
 
 /// A takeover waits up to ten minutes for this store's lease, and equally long for its predecessor's.
@@ -67,11 +67,7 @@ pub(crate) async fn send(
         if let Ok(response) = tokio::time::timeout(WAIT_NOTICE_DELAY, &mut request).await {
             return response;
         }
-        // A failed write to stderr must not stop the takeover.
-        let _ = writeln!(
-            io::stderr(),
-            "Waiting for the node. A takeover lasts until the other store's lease has expired."
-        );
+        print_status("Waiting for the node. A takeover lasts until the other store's lease has expired.");
     }
     request.await
 }

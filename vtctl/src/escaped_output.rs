@@ -25,6 +25,12 @@ impl<W: Write> Write for EscapedOutput<W> {
     }
 }
 
+/// Prints a line to stderr, because scripts parse stdout.
+pub(crate) fn print_status(line: &str) {
+    // A failed write to stderr must not stop the command.
+    let _ = writeln!(EscapedOutput(io::stderr()), "{line}");
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

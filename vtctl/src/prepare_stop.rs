@@ -2,10 +2,9 @@
 
 use crate::CliError;
 use crate::connection::NodeHttpClient;
-use crate::escaped_output::EscapedOutput;
+use crate::escaped_output::print_status;
 use crate::requests::{self, NodeRequestError};
 use std::hash::{BuildHasher as _, RandomState};
-use std::io::{self, Write as _};
 use std::time::{Duration, Instant};
 
 /// Nodes that ask at the same moment may all be refused, so each waits for a random time. Its limit grows with the wait,
@@ -29,8 +28,7 @@ pub(crate) async fn run(client: &NodeHttpClient, addrs: &[String], wait: Duratio
             outcome => return Ok(outcome?),
         };
         if reason != printed {
-            // A failed write to stderr must not stop the command.
-            let _ = writeln!(EscapedOutput(io::stderr()), "Waiting: {reason}");
+            print_status(&format!("Waiting: {reason}"));
             printed = reason;
         }
         let limit = (started.elapsed() / 4).clamp(MIN_DELAY_LIMIT, MAX_DELAY_LIMIT);

@@ -1,6 +1,7 @@
 //! The first part of the dry run of `vtctl take-over`: waits for a restore, and reports its outcome on every node.
 
 use crate::connection::NodeHttpClient;
+use crate::escaped_output::print_status;
 use crate::requests::{self, DEFAULT_TIMEOUT, NodeRequestError};
 use futures::future::join_all;
 use serde::Deserialize;
@@ -79,9 +80,9 @@ impl NodeStatus {
 }
 
 /// Returns the report. It never fails, so that the rest of the dry run does not depend on the status.
-pub(crate) async fn run(client: &NodeHttpClient, addrs: &[String], report_progress: fn(&str)) -> String {
+pub(crate) async fn run(client: &NodeHttpClient, addrs: &[String]) -> String {
     let checked = async {
-        let status = wait_for_restore(client, addrs, report_progress).await?;
+        let status = wait_for_restore(client, addrs).await?;
         describe_deployment(client, addrs, &status).await
     };
     match checked.await {
@@ -95,11 +96,7 @@ async fn fetch_status(client: &NodeHttpClient, addrs: &[String]) -> Result<NodeS
 }
 
 /// Returns the status once the restore has finished, or the last outcome once waiting is pointless.
-async fn wait_for_restore(
-    client: &NodeHttpClient,
-    addrs: &[String],
-    report_progress: fn(&str),
-) -> Result<NodeStatus, RestoreCheckError> {
+async fn wait_for_restore(client: &NodeHttpClient, addrs: &[String]) -> Result<NodeStatus, RestoreCheckError> {
     let started = Instant::now();
     let mut first_response = None;
     let mut reported = String::new();
@@ -132,7 +129,7 @@ async fn wait_for_restore(
             _ => return outcome,
         };
         if reason != reported {
-            report_progress(&format!("Waiting: {reason}"));
+            print_status(&format!("Waiting: {reason}"));
             reported = reason;
         }
         sleep(POLL_INTERVAL).await;

@@ -2,21 +2,20 @@
 
 use crate::bucket::{self, BucketAction};
 use crate::connection::NodeHttpClient;
-use crate::escaped_output::EscapedOutput;
+use crate::escaped_output::print_status;
 use crate::{CliError, backup, requests, restore_check};
 use common_server::api::admin::AdminEffectResponse;
 use common_server::api::tiering::BucketStatusResponse;
-use std::io::{self, Write as _};
 
 /// Describes the effect. It is a dry run unless `is_confirmed` is true. Each part can be repeated.
 pub(crate) async fn run(client: &NodeHttpClient, addrs: &[String], is_confirmed: bool) -> Result<String, CliError> {
     if !is_confirmed {
-        let check = restore_check::run(client, addrs, report_progress).await;
+        let check = restore_check::run(client, addrs).await;
         return Ok(format!("{check}\n{}", preview(client, addrs).await?));
     }
     // Neither part can be undone, so both are checked before the first.
     preview(client, addrs).await?;
-    report_progress("Checking that the original deployment has stopped. This waits for its leases (30s by default).");
+    print_status("Checking that the original deployment has stopped. This waits for its leases (30s by default).");
     // A dry run does not wait for leases, so the first part must be one that fails while the original runs. Without tiered
     // storage, only the backups have a lease.
     let (first, second) = if has_bucket(client, addrs).await? {
@@ -32,7 +31,7 @@ pub(crate) async fn run(client: &NodeHttpClient, addrs: &[String], is_confirmed:
     };
     match second {
         Ok(second) => {
-            report_progress("The takeover has finished.");
+            print_status("The takeover has finished.");
             Ok(format!("{first}\n{second}"))
         }
         Err(error) => Err(CliError::PartialFailure(format!(
@@ -45,10 +44,10 @@ pub(crate) async fn run(client: &NodeHttpClient, addrs: &[String], is_confirmed:
 ///
 /// A failure is only a warning: the exit status tells scripts whether the takeover has happened.
 pub(crate) async fn create_first_backup(client: &NodeHttpClient, addrs: &[String]) {
-    match backup::create_first(client, addrs, report_progress).await {
+    match backup::create_first(client, addrs).await {
         Ok(None) => {}
-        Ok(Some(description)) => report_progress(description.trim_end()),
-        Err(error) => report_progress(&format!(
+        Ok(Some(description)) => print_status(description.trim_end()),
+        Err(error) => print_status(&format!(
             "Warning: the first backup has failed, so run `vtctl backup create` once all nodes are running: {error}"
         )),
     }
@@ -58,11 +57,6 @@ async fn preview(client: &NodeHttpClient, addrs: &[String]) -> Result<String, Cl
     let bucket = take_over_bucket(client, addrs, false).await?;
     let backups = take_over_backups(client, addrs, false).await?;
     Ok(format!("{bucket}\n{backups}"))
-}
-
-fn report_progress(message: &str) {
-    // A failed write to stderr must not stop the takeover.
-    let _ = writeln!(EscapedOutput(io::stderr()), "{message}");
 }
 
 async fn has_bucket(client: &NodeHttpClient, addrs: &[String]) -> Result<bool, CliError> {

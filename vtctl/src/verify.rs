@@ -2,11 +2,10 @@
 
 use crate::CliError;
 use crate::connection::NodeHttpClient;
-use crate::escaped_output::EscapedOutput;
+use crate::escaped_output::print_status;
 use crate::requests::{self, NodeRequestError};
 use common_server::api::verification::{VerificationInfo, VerifyResponse};
 use serde::Deserialize;
-use std::io::{self, Write as _};
 use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -38,8 +37,7 @@ pub(crate) async fn run(client: &NodeHttpClient, addrs: &[String]) -> Result<Ver
             return Ok(VerificationInfo { progress: None, ..info });
         }
         if let Some(progress) = info.progress.filter(|progress| Some(progress) != printed.as_ref()) {
-            // A failed write to stderr must not stop the command.
-            let _ = writeln!(EscapedOutput(io::stderr()), "{progress}");
+            print_status(&progress);
             printed = Some(progress);
         }
     }

@@ -2,6 +2,7 @@
 
 use super::{BackupCommand, BackupCommandError, BackupOutcome, output};
 use crate::connection::NodeHttpClient;
+use crate::escaped_output::print_status;
 use crate::requests::NodeRequestError;
 use common_base::error_code::ErrorCode;
 use common_server::api::admin::AdminEffectResponse;
@@ -58,7 +59,6 @@ pub(crate) async fn take_over_if_any(
 pub(crate) async fn create_first(
     client: &NodeHttpClient,
     addrs: &[String],
-    report_progress: fn(&str),
 ) -> Result<Option<String>, BackupCommandError> {
     let command = BackupCommand { client, addrs };
     let list: BackupListResult = match command.run_on_any_node("list", &json!({})).await {
@@ -68,7 +68,7 @@ pub(crate) async fn create_first(
     if !needs_first_backup(&list) {
         return Ok(None);
     }
-    report_progress("Creating the first backup. If you interrupt it, run `vtctl backup create` later.");
+    print_status("Creating the first backup. If you interrupt it, run `vtctl backup create` later.");
     let backup = command.back_up(None, false).await?;
     Ok(Some(output::describe_created(&backup)))
 }

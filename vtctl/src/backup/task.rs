@@ -2,6 +2,7 @@
 
 use super::BackupCommandError;
 use crate::connection::NodeHttpClient;
+use crate::escaped_output::print_status;
 use crate::requests::{self, DEFAULT_TIMEOUT, NodeRequestError};
 use crate::usage::format_size;
 use common_base::error_code::ErrorCode;
@@ -9,7 +10,6 @@ use common_server::api::backups::{BackupTaskId, BackupTaskStatus};
 use hyper::Method;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::io::{self, Write as _};
 use std::time::{Duration, Instant};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -47,8 +47,7 @@ pub(super) async fn run_task<T: DeserializeOwned>(
                 0 => "waiting for the backup location".to_owned(),
                 total => format!("{} of {}", format_size(status.done_bytes), format_size(total)),
             };
-            // A failed write to stderr must not stop the task.
-            let _ = writeln!(io::stderr(), "{addr}: {operation}: {progress}");
+            print_status(&format!("{addr}: {operation}: {progress}"));
         }
     }
 }

@@ -5,6 +5,7 @@ mod responses;
 
 use super::argument_error::ArgumentError;
 use super::connection::NodeHttpClient;
+use super::escaped_output::print_status;
 use super::output_help;
 use super::requests::{self, NodeRequestError};
 use clap::{Args, Subcommand};
@@ -239,7 +240,7 @@ impl<W: Write> DownsamplingCommand<'_, W> {
         let DownsamplingResponse { effect, .. } = serde_json::from_str(&response)?;
         if is_confirmed {
             // The effect is the same text as that of a dry run.
-            crate::erase::print_status("The request was applied.");
+            print_status("The request was applied.");
         }
         match (is_confirmed, self.json) {
             (false, _) => Err(DownsamplingCommandError::NotConfirmed(effect, "--yes")),

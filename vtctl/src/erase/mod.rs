@@ -8,6 +8,7 @@ mod uncovered;
 pub(crate) use arguments::EraseArguments;
 
 use super::connection::NodeHttpClient;
+use super::escaped_output::print_status;
 use super::requests::{self, NodeRequestError, percent_encode};
 use super::tenant::TenantRef;
 use arguments::{EraseAction, EraseSelection};
@@ -301,12 +302,6 @@ impl<W: Write> EraseCommand<'_, W> {
         }
         Ok(())
     }
-}
-
-/// Prints to stderr, because scripts parse stdout.
-pub(crate) fn print_status(line: &str) {
-    // A failed write to stderr must not stop the command.
-    let _ = writeln!(io::stderr(), "{line}");
 }
 
 fn encode_form(selection: &EraseSelection, target: &ErasureTarget) -> Result<String, io::Error> {

@@ -12,6 +12,7 @@ pub(crate) use parquet_file::{PARQUET_TENANT_KEY, parquet_schema};
 
 use super::argument_error::ArgumentError;
 use super::connection::NodeHttpClient;
+use super::escaped_output::print_status;
 use super::requests::NodeRequestError;
 use super::tenant::TenantRef;
 use clap::{Args, ValueEnum};
@@ -23,7 +24,7 @@ use serde::Serialize;
 use slices::DaySliceReader;
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -199,8 +200,7 @@ async fn write_spans(
         spans += slice.len();
         writer.add(slice).map_err(file_error)?;
         if last_progress.elapsed() >= PROGRESS_INTERVAL {
-            // A failed write to stderr must not stop the export.
-            let _ = writeln!(io::stderr(), "Exported {spans} spans, up to {}", slices.position());
+            print_status(&format!("Exported {spans} spans, up to {}", slices.position()));
             last_progress = Instant::now();
         }
     }

@@ -3,7 +3,7 @@
 
 use super::ExportCommandError;
 use crate::connection::{HttpReply, NodeHttpClient};
-use crate::erase::print_status;
+use crate::escaped_output::print_status;
 use crate::requests::{self, NodeRequestError, percent_encode};
 use common_model::date::Date;
 use common_model::otlp::decode;

@@ -25,7 +25,7 @@ pub const ADMIN_TOKEN_FILE_HEADER: &str = "vt-operator-file";
 /// Response header of a rejection: the challenge that the signature of the next admin request must cover.
 pub const ADMIN_CHALLENGE_HEADER: &str = "vt-operator-challenge";
 /// Request header with which a client requests the challenge. If the request has no credentials, its 401 response is
-/// the first half of a handshake and is not recorded as a rejection. Earlier releases ignore the header.
+/// the first half of a handshake and is not recorded as a rejection.
 pub const ADMIN_HANDSHAKE_HEADER: &str = "vt-operator-handshake";
 
 /// An admin token. Its value is never printed.
