@@ -102,3 +102,29 @@ impl RetentionRule {
         self.tenants.is_empty() || self.tenants.iter().any(matches_tenant)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use common_testing::golden;
+
+    /// The samples were stored by release 0.7.0.
+    #[test]
+    fn stored_rules_keep_their_meaning_and_their_bytes() {
+        for (name, expected) in [
+            ("slow", "Trace(Duration)"),
+            ("structure", "Descendant"),
+            ("failed", "derived:outcome"),
+            ("words", "Field(Kind)"),
+        ] {
+            let stored = RetentionRule {
+                name: name.to_owned(),
+                tenants: Vec::new(),
+                plan: golden::load_sample("retention-rules.txt", name, String::new),
+            };
+            let search = stored.search().unwrap();
+            assert!(format!("{search:?}").contains(expected), "{search:?}");
+            assert_eq!(RetentionRule::new(name.to_owned(), Vec::new(), &search), Ok(stored));
+        }
+    }
+}

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::wire::group_columns::GROUP_COLUMNS_TAG;
+use common_testing::golden;
 
 const NOON: i64 = 1_800_000_000_000_000_000;
 const MINUTE: i64 = 60_000_000_000;
@@ -105,6 +106,24 @@ fn a_step_of_a_series_takes_two_bytes_and_its_state() {
         second,
         [GroupKeyValue::Int(NOON + MINUTE), GroupKeyValue::Text("GET /api/0")]
     );
+}
+
+/// The sample is a response of release 0.7.0: the count, the quantiles of the duration and the length of the name of
+/// 20 spans, by start and name.
+#[test]
+fn the_compact_form_is_that_of_the_last_release() {
+    let sample = golden::load_sample("groups-v5.txt", "chart", String::new);
+    let byte = |index| u8::from_str_radix(&sample[index..index + 2], 16).unwrap();
+    let bytes: Vec<u8> = (0..sample.len()).step_by(2).map(byte).collect();
+    let received = decode_result(&bytes, WireSchema::V5).unwrap();
+    assert_eq!(encode_result(&received, WireSchema::V5).unwrap(), bytes);
+    let QueryResult::Groups { groups, .. } = received else {
+        panic!("expected groups")
+    };
+    assert_eq!(groups.len(), 20);
+    assert_eq!(groups.key(0).nth(1), Some(GroupKeyValue::Text("op0")));
+    let durations = Quantile::from_ints(vec![1_000]);
+    assert_eq!(groups.group_states(0), [count(1), durations.into(), count(3)]);
 }
 
 #[test]

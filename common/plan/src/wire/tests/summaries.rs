@@ -126,6 +126,9 @@ fn plans_round_trip() {
         };
         let bytes = encode_plan(&plan, WireSchema::V5).unwrap();
         golden::assert_bytes_match(GOLDEN_PLANS_FILE, &name, &bytes);
+        // Retention rules store such plans.
+        golden::assert_bytes_match(GOLDEN_PLANS_FILE, &name, &encode_stored_plan(&plan).unwrap());
+        assert_eq!(decode_stored_plan(&bytes).unwrap(), plan);
         assert_eq!(decode_plan(&bytes, WireSchema::V5).unwrap(), plan);
     };
     for (index, filter) in filters().into_iter().enumerate() {

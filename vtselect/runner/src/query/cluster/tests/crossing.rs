@@ -1,7 +1,7 @@
 //! Tests plans that need whole traces while no usable node holds all epochs of a slot.
 
 use super::*;
-use common_cluster::NodeId;
+use common_cluster::{NodeId, Slot};
 use common_model::ids::Epoch;
 use common_model::span::SpanKind;
 use common_model::time::UnixNanos;
@@ -450,4 +450,24 @@ async fn traces_that_the_caller_hides_stay_hidden_in_split_slots() {
             check(&fixture, &restricted).await;
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slot_whose_ids_exceed_their_share_of_the_memory_is_fetched() {
+    const TRACES: usize = 4_200;
+    let mut fixture = cluster(|_, epoch| vec![epoch.into()]);
+    let in_first_slot = |trace: &u64| Slot::for_trace(span(*trace, 0).trace_id, fake::SLOTS) == Slot(0);
+    let traces: Vec<u64> = (0..).filter(in_first_slot).take(TRACES).collect();
+    for (index, trace) in traces.iter().enumerate() {
+        let [client, server] = call(*trace);
+        store_at_hour(&mut fixture, 1, client, 0);
+        if index.is_multiple_of(100) {
+            store_at_hour(&mut fixture, 2, server, 0);
+        }
+    }
+    let plan = without_traces(&counts_by_root(), traces.into_iter().take(5));
+    let context = QueryContext::new(Duration::from_secs(60), 1 << 20);
+    let result = collect(&fixture.source, plan.clone(), context).await.unwrap();
+    assert_eq!(describe(&result), describe(&fixture.expected(&plan)));
+    assert!(fixture.cluster.traces_returned() > TRACES / 2);
 }
