@@ -35,7 +35,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Code, Request, Response, Status, Streaming};
 
 /// How often a waiting query checks whether it was cancelled.
 const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -46,7 +46,7 @@ const MAX_CONCURRENT_DECODES: usize = 4;
 /// Stale marker generations start at 1. A hint with this generation is a write to relay immediately.
 pub const RELAY_GENERATION: u64 = 0;
 
-/// The oldest release whose storage nodes this binary queries. A wire schema alone does not rule out older ones.
+/// The oldest release whose storage nodes this binary works with. A wire schema alone does not rule out older ones.
 const MIN_PEER_RELEASE: Version = Version::new(0, 7, 0);
 
 type StorageGrpcClient = StorageClient<InterceptedService<Channel, CredentialsInterceptor>>;
@@ -65,6 +65,8 @@ pub struct StorageNodeClient {
     /// The negotiated wire schema. `None` before the handshake and after a failed query, because the node may come back
     /// running another release.
     schema: Arc<Mutex<Option<WireSchema>>>,
+    /// Whether the node's release was too old at the last check. `None` before the first one.
+    is_too_old: Arc<Mutex<Option<bool>>>,
     write_stream: WriteStreamClient,
 }
 
@@ -117,6 +119,7 @@ impl StorageNodeClient {
             client,
             resources: Arc::default(),
             schema: Arc::default(),
+            is_too_old: Arc::default(),
             write_stream: WriteStreamClient::default(),
         })
     }
@@ -175,6 +178,47 @@ impl StorageNodeClient {
         Ok((handshake_from_proto(hello)?, store))
     }
 
+    /// Checks the node's release before a call that changes data or the cluster state. Once it has passed, this makes no
+    /// request, because a node cannot be downgraded.
+    ///
+    /// # Errors
+    /// Fails if the node is unreachable or too old.
+    pub async fn check_release(&self) -> Result<(), Status> {
+        if *self.is_too_old.lock() == Some(false) {
+            return Ok(());
+        }
+        let problem = match self.hello().await {
+            Ok(handshake) => self.describe_too_old(&handshake),
+            Err(status) if status.code() == Code::Unavailable => return Err(status),
+            // The node rejects the next call too, and gives the reason.
+            Err(_) => return Ok(()),
+        };
+        let was_too_old = self.is_too_old.lock().replace(problem.is_some());
+        let Some(problem) = problem else { return Ok(()) };
+        if was_too_old.is_none() {
+            tracing::error!("{problem}");
+        }
+        Err(Status::failed_precondition(problem))
+    }
+
+    fn describe_too_old(&self, handshake: &NodeHandshake) -> Option<String> {
+        let release = Version::parse(&handshake.release).ok()?;
+        (release < MIN_PEER_RELEASE).then(|| {
+            format!(
+                "the storage node at {} runs release {release}, which is too old for this node: stop all nodes, upgrade \
+                 them, and start them",
+                self.addr
+            )
+        })
+    }
+
+    /// Returns the client for a call of the write path.
+    async fn write_client(&self) -> Result<StorageGrpcClient, WriteError> {
+        let checked = self.check_release().await;
+        checked.map_err(|status| status::to_write_error(&status))?;
+        Ok(self.client.clone())
+    }
+
     /// Makes a call for [`super::erase_frames`].
     pub(super) async fn erase(&self, frames: Vec<EraseFrame>) -> Result<Streaming<EraseFrame>, Status> {
         checked_body(self.client.clone().erase(stream::iter(frames)).await?)
@@ -185,6 +229,7 @@ impl StorageNodeClient {
         &self,
         batches: Request<mpsc::Receiver<WriteBatch>>,
     ) -> Result<Streaming<WriteOutcomes>, Status> {
+        self.check_release().await?;
         checked_body(self.client.clone().write_batches(batches).await?)
     }
 
@@ -204,21 +249,17 @@ impl StorageNodeClient {
             return Ok(schema);
         }
         let handshake = self.hello().await.map_err(|status| status::to_query_error(&status))?;
-        let release = &handshake.release;
-        let unsupported = |problem| {
-            QueryError::Unsupported(format!(
-                "the storage node at {} runs release {release}, {problem}",
-                self.addr
-            ))
-        };
-        if Version::parse(release).is_ok_and(|release| release < MIN_PEER_RELEASE) {
-            return Err(unsupported(
-                "which is too old for this node: stop all nodes, upgrade them, and start them",
-            ));
+        if let Some(problem) = self.describe_too_old(&handshake) {
+            return Err(QueryError::Unsupported(problem));
         }
         let schema = WireSchema::negotiate(&handshake.schemas);
         *self.schema.lock() = schema;
-        schema.ok_or_else(|| unsupported("which is too new for this node: upgrade this node"))
+        schema.ok_or_else(|| {
+            QueryError::Unsupported(format!(
+                "the storage node at {} runs release {}, which is too new for this node: upgrade this node",
+                self.addr, handshake.release
+            ))
+        })
     }
 
     /// Fetches the node's cluster state if it is newer than `version` (0 if the caller has none).
@@ -292,7 +333,7 @@ impl From<proto::Notice> for InsertNodeNotice {
 impl StorageNode for StorageNodeClient {
     async fn write(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         let frames = stream::iter(write_frames::frames(write, None)?);
-        to_unit_result(self.client.clone().write(frames).await)
+        to_unit_result(self.write_client().await?.write(frames).await)
     }
 
     async fn write_streamed(
@@ -305,7 +346,7 @@ impl StorageNode for StorageNodeClient {
 
     async fn hint(&self, target: NodeId, generation: u64, write: ReplicaWrite) -> Result<(), WriteError> {
         let frames = stream::iter(write_frames::frames(write, Some((target, generation)))?);
-        to_unit_result(self.client.clone().hint(frames).await)
+        to_unit_result(self.write_client().await?.hint(frames).await)
     }
 
     async fn relay(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
@@ -314,7 +355,7 @@ impl StorageNode for StorageNodeClient {
 
     async fn mirrored_hint(&self, target: NodeId, generation: u64, write: ReplicaWrite) -> Result<(), WriteError> {
         let frames = stream::iter(write_frames::frames(write, Some((target, generation)))?);
-        to_unit_result(self.client.clone().mirrored_hint(frames).await)
+        to_unit_result(self.write_client().await?.mirrored_hint(frames).await)
     }
 
     async fn report_slow(&self, target: NodeId, operation: NodeOperation) -> Result<(), WriteError> {
@@ -327,7 +368,7 @@ impl StorageNode for StorageNodeClient {
 
     async fn mark_stale(&self, target: NodeId) -> Result<u64, WriteError> {
         let request = MarkRequest { node: target.0 };
-        let response = to_write_result(self.client.clone().mark(request).await)?;
+        let response = to_write_result(self.write_client().await?.mark(request).await)?;
         Ok(response.generation)
     }
 
@@ -404,7 +445,7 @@ impl PeerNode for StorageNodeClient {
 
     async fn redirect_hint(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
         let frames = stream::iter(write_frames::frames(write, Some((target, RELAY_GENERATION)))?);
-        to_unit_result(self.client.clone().write(frames).await)
+        to_unit_result(self.write_client().await?.write(frames).await)
     }
 
     async fn hints_for(&self, target: NodeId) -> Result<HintCount, WriteError> {

@@ -75,8 +75,11 @@ impl PeerConnector for RemotePeers {
 struct RemotePeer(Result<PeerConnection, PeerError>);
 
 impl RemotePeer {
-    fn connection(&self) -> Result<&PeerConnection, PeerError> {
-        self.0.as_ref().map_err(PeerError::clone)
+    /// Fails for a node whose release is too old, so that it is neither joined nor sent log entries that it would misread.
+    async fn connection(&self) -> Result<&PeerConnection, PeerError> {
+        let connection = self.0.as_ref().map_err(PeerError::clone)?;
+        connection.node.check_release().await.map_err(status_to_peer_error)?;
+        Ok(connection)
     }
 }
 
@@ -113,7 +116,8 @@ fn invalid_json_error(error: serde_json::Error) -> PeerError {
 impl Peer for RemotePeer {
     async fn introduce(&self) -> Result<NodeIntroduction, PeerError> {
         let response = self
-            .connection()?
+            .connection()
+            .await?
             .unbound_client
             .clone()
             .introduce(IntroduceRequest {})
@@ -126,7 +130,7 @@ impl Peer for RemotePeer {
     async fn consensus(&self, message: ConsensusMessage) -> Result<Vec<u8>, PeerError> {
         let call = message.kind;
         let message = raft_message_to_proto(message);
-        let mut client = self.connection()?.client.clone();
+        let mut client = self.connection().await?.client.clone();
         let response = match call {
             RaftMessageKind::Append => client.append_entries(message).await,
             RaftMessageKind::Vote => client.vote(message).await,
@@ -145,7 +149,8 @@ impl Peer for RemotePeer {
 
     async fn lease(&self, request: LeaseRequest) -> Result<LeaseReply, PeerError> {
         let response = self
-            .connection()?
+            .connection()
+            .await?
             .client
             .clone()
             .lease(lease_request_to_proto(request))
@@ -158,7 +163,8 @@ impl Peer for RemotePeer {
     async fn forward(&self, command: ClusterCommand) -> Result<ForwardOutcome, PeerError> {
         let command = serde_json::to_vec(&command).map_err(invalid_json_error)?.into();
         let response = self
-            .connection()?
+            .connection()
+            .await?
             .client
             .clone()
             .forward(ForwardRequest { command })
@@ -176,7 +182,13 @@ impl Peer for RemotePeer {
     }
 
     async fn join(&self, member: NewMember) -> Result<JoinAccepted, PeerError> {
-        let response = self.connection()?.client.clone().join(member_to_proto(member)).await;
+        let response = self
+            .connection()
+            .await?
+            .client
+            .clone()
+            .join(member_to_proto(member))
+            .await;
         let response = response.map_err(status_to_peer_error)?.into_inner();
         Ok(JoinAccepted {
             cluster: ClusterId(decode_id(&response.cluster)?),
@@ -184,13 +196,14 @@ impl Peer for RemotePeer {
     }
 
     async fn hints_for(&self, target: NodeId) -> Result<u64, PeerError> {
-        let count = self.connection()?.node.hints_for(target).await;
+        let count = self.connection().await?.node.hints_for(target).await;
         count.map(|count| count.hints).map_err(hint_count_error)
     }
 
     async fn confirm_no_hints(&self, target: NodeId, generation: u64, version: u64) -> Result<bool, PeerError> {
         let confirmed = self
-            .connection()?
+            .connection()
+            .await?
             .node
             .confirm_no_hints(target, generation, version)
             .await;

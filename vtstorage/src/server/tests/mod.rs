@@ -31,6 +31,8 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tonic::Code;
 use tonic::service::Routes;
+use vtstorage_raft::PeerConnector as _;
+use vtstorage_raft::grpc::RemotePeers;
 
 mod rejections;
 mod shared_connection;
@@ -362,6 +364,31 @@ async fn a_node_that_is_too_old_is_named_although_it_shares_the_schema() {
     );
     *fake.release.lock() = "0.7.0";
     assert_eq!(collect_results(&node).await.len(), 1);
+}
+
+#[tokio::test]
+async fn a_node_that_is_too_old_gets_no_writes_and_is_not_joined() {
+    let fake = FakeStorageNode::new();
+    *fake.release.lock() = "0.6.0";
+    let (_server, node) = start_and_connect(&fake).await;
+    let peer = RemotePeers::new(NodeCredentials::default(), NodeCredentials::default()).peer_at(node.addr());
+    let errors = [
+        node.write(test_write(10)).await.unwrap_err().to_string(),
+        node.hint(NodeId(1), 1, test_write(10)).await.unwrap_err().to_string(),
+        node.mark_stale(NodeId(1)).await.unwrap_err().to_string(),
+        peer.introduce().await.unwrap_err().to_string(),
+        peer.forward(common_cluster::ClusterCommand::Barrier)
+            .await
+            .unwrap_err()
+            .to_string(),
+    ];
+    let expected = format!("{} runs release 0.6.0, which is too old", node.addr());
+    for error in errors {
+        assert!(error.contains(&expected) && error.contains("stop all nodes"), "{error}");
+    }
+    assert!(fake.writes.lock().is_empty());
+    *fake.release.lock() = "0.7.0";
+    node.write(test_write(10)).await.unwrap();
 }
 
 #[tokio::test]
