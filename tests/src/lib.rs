@@ -10,6 +10,7 @@ pub mod contract_suite;
 pub mod deployment;
 pub mod documents;
 pub mod hanging_disk;
+pub mod http;
 pub mod load;
 pub mod netns;
 pub mod power_cut;

@@ -15,22 +15,24 @@ use common_base::tls::{CallerTlsConfig, ClientTls, TlsError};
 use common_server::access::{
     ADMIN_CHALLENGE_HEADER, ADMIN_HANDSHAKE_HEADER, ADMIN_TOKEN_FILE_HEADER, AdminToken, AdminTokenError,
 };
+use common_server::http_client::DirectClient;
 use common_server::rpc::{SecretConfig, SecretError};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::{Bytes, Incoming};
-use hyper::client::conn::{http1, http2};
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
-use hyper::{Method, Request, Response, Uri};
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use http_body_util::{BodyExt, Limited};
+use hyper::Response;
+use hyper::body::Bytes;
+use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
+use reqwest::{Body, Method, Request};
 use std::error::Error;
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::timeout;
+use tower::util::MapResponseLayer;
+use url::{Position, Url};
 
 /// Maximum size of a response body. No real response is this large.
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
@@ -102,7 +104,7 @@ struct OutgoingRequest<'a> {
     tenant: Option<TenantRef>,
 }
 
-/// Any connection error. Its message is built from its chain of sources.
+/// Any connection error. Its cause is the last of its sources.
 type BoxedTransportError = Box<dyn Error + Send + Sync>;
 
 /// A request that got no response.
@@ -110,18 +112,6 @@ pub(crate) struct NoResponseError {
     pub(crate) error: BoxedTransportError,
     /// True if the node may have received the request.
     pub(crate) was_sent: bool,
-}
-
-/// The parsed URL of a request to a node.
-#[derive(Debug)]
-struct TargetUrl {
-    is_tls: bool,
-    host: String,
-    port: u16,
-    /// `scheme://host:port/path`
-    url: String,
-    authority: String,
-    path: String,
 }
 
 /// HTTP client for requests to nodes.
@@ -173,31 +163,19 @@ impl ConnectionConfig {
     }
 }
 
-impl TargetUrl {
-    fn parse(addr: &str, path: &str, is_tls: bool) -> Result<Self, ConnectionError> {
-        let base = addr.trim_end_matches('/');
-        let url = match (base.contains("://"), is_tls) {
-            (true, _) => format!("{base}{path}"),
-            (false, true) => format!("https://{base}{path}"),
-            (false, false) => format!("http://{base}{path}"),
-        };
-        let invalid_address = || ConnectionError::InvalidAddress(addr.to_owned());
-        let uri: Uri = url.parse().map_err(|_| invalid_address())?;
-        let authority = uri.authority().ok_or_else(invalid_address)?;
-        let (is_https, default_port) = match uri.scheme_str() {
-            Some("https") => (true, 443),
-            Some("http") if is_tls => return Err(ConnectionError::PlaintextAddress(addr.to_owned())),
-            Some("http") => (false, 80),
-            _ => return Err(invalid_address()),
-        };
-        Ok(Self {
-            is_tls: is_https,
-            host: authority.host().trim_matches(['[', ']']).to_owned(),
-            port: authority.port_u16().unwrap_or(default_port),
-            authority: authority.to_string(),
-            path: uri.path_and_query().map_or_else(String::new, ToString::to_string),
-            url,
-        })
+/// Returns the URL of a request to a node. `is_tls` selects the scheme of an address that has none.
+fn target_url(addr: &str, path: &str, is_tls: bool) -> Result<Url, ConnectionError> {
+    let base = addr.trim_end_matches('/');
+    let url = match (base.contains("://"), is_tls) {
+        (true, _) => format!("{base}{path}"),
+        (false, true) => format!("https://{base}{path}"),
+        (false, false) => format!("http://{base}{path}"),
+    };
+    // Without an address, the start of the path would be taken for the host.
+    match Url::parse(&url).ok().filter(|_| !base.is_empty()) {
+        Some(url) if url.scheme() == "http" && is_tls => Err(ConnectionError::PlaintextAddress(addr.to_owned())),
+        Some(url) if matches!(url.scheme(), "http" | "https") => Ok(url),
+        _ => Err(ConnectionError::InvalidAddress(addr.to_owned())),
     }
 }
 
@@ -221,15 +199,11 @@ impl NodeHttpClient {
     /// Returns the canonical URL of an address. It includes the scheme, so that a login made over TLS is never used
     /// without it.
     pub(crate) fn server_url(&self, addr: &str) -> Result<String, ConnectionError> {
-        let target = TargetUrl::parse(addr, "/", self.is_tls)?;
-        let scheme = if target.is_tls { "https" } else { "http" };
-        let host = target.host.to_ascii_lowercase();
-        let host = if host.contains(':') { format!("[{host}]") } else { host };
-        Ok(format!(
-            "{scheme}://{host}:{}{}",
-            target.port,
-            target.path.trim_end_matches('/')
-        ))
+        let target = target_url(addr, "/", self.is_tls)?;
+        let host = target.host_str().unwrap_or_default();
+        let port = target.port_or_known_default().unwrap_or_default();
+        let path = target.path().trim_end_matches('/');
+        Ok(format!("{}://{host}:{port}{path}", target.scheme()))
     }
 
     /// Returns the stored login to the first of `addrs` that has one.
@@ -290,10 +264,10 @@ impl NodeHttpClient {
         body: &str,
         time_limit: Duration,
     ) -> Result<HttpReply, NoResponseError> {
-        let was_sent = AtomicBool::new(false);
-        let target = TargetUrl::parse(addr, path, self.is_tls);
+        let was_sent = Arc::new(AtomicBool::new(false));
+        let target = target_url(addr, path, self.is_tls);
         if let Ok(target) = &target {
-            dns::wait_for_first_lookup(&target.host).await;
+            dns::wait_for_first_lookup(target.host_str().unwrap_or_default()).await;
         }
         let exchange = async {
             let target = target?;
@@ -318,10 +292,10 @@ impl NodeHttpClient {
     async fn send_authenticated(
         &self,
         authorization: Option<HeaderValue>,
-        target: &TargetUrl,
+        target: &Url,
         method: Method,
         body: &str,
-        was_sent: &AtomicBool,
+        was_sent: &Arc<AtomicBool>,
     ) -> Result<HttpReply, BoxedTransportError> {
         let tenant = self.tenant.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let build_request = |authorization| OutgoingRequest {
@@ -356,7 +330,12 @@ impl NodeHttpClient {
             }
         }
         for token in found.as_ref().ok().into_iter().chain(&known) {
-            let signed = token.authorization(&challenge, &method, &target.path, body.as_bytes());
+            let signed = token.authorization(
+                &challenge,
+                &method,
+                &target[Position::BeforePath..Position::AfterQuery],
+                body.as_bytes(),
+            );
             let (response, admin_challenge) = self
                 .exchange(target, build_request(Some(signed.try_into()?)), was_sent)
                 .await?;
@@ -380,39 +359,28 @@ impl NodeHttpClient {
     /// set as soon as the node may receive the request.
     async fn exchange(
         &self,
-        target: &TargetUrl,
+        target: &Url,
         outgoing: OutgoingRequest<'_>,
-        was_sent: &AtomicBool,
+        was_sent: &Arc<AtomicBool>,
     ) -> Result<(HttpReply, Option<AdminChallenge>), BoxedTransportError> {
-        if !target.is_tls {
-            let stream = dns::connect(&target.host, target.port).await?;
+        let was_sent = was_sent.clone();
+        let on_connect = MapResponseLayer::new(move |connection| {
             was_sent.store(true, Ordering::Relaxed);
-            return read_response(send_http1(stream, to_http_request(target, outgoing, &target.path)?).await?).await;
-        }
-        let tls = self.tls.as_ref().ok_or("TLS is not set up")?;
-        let stream = tls.connect(&target.host, target.port).await?;
-        was_sent.store(true, Ordering::Relaxed);
-        let response = match stream.get_ref().1.alpn_protocol() {
-            Some(b"h2") => send_http2(stream, to_http_request(target, outgoing, &target.url)?).await?,
-            _ => send_http1(stream, to_http_request(target, outgoing, &target.path)?).await?,
-        };
+            connection
+        });
+        let tls = self.tls.as_ref().filter(|_| target.scheme() == "https");
+        // Each request has its own connection, so a failure is never that of an idle connection that the node closed.
+        let client = DirectClient::new(target, tls, |builder| builder.connector_layer(on_connect))?;
+        let response = client.send(to_http_request(target, outgoing)?).await?;
         read_response(response).await
     }
 }
 
-fn to_http_request(
-    target: &TargetUrl,
-    outgoing: OutgoingRequest<'_>,
-    uri: &str,
-) -> Result<Request<Full<Bytes>>, BoxedTransportError> {
-    let body = Full::new(Bytes::copy_from_slice(outgoing.body.as_bytes()));
-    let mut request = Request::builder().method(outgoing.method).uri(uri).body(body)?;
-    let is_absolute = request.uri().authority().is_some();
+fn to_http_request(target: &Url, outgoing: OutgoingRequest<'_>) -> Result<Request, BoxedTransportError> {
+    let mut request = Request::new(outgoing.method, target.clone());
+    *request.body_mut() = Some(outgoing.body.to_owned().into());
     let headers = request.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    if !is_absolute {
-        headers.insert(HOST, HeaderValue::try_from(&target.authority)?);
-    }
     match &outgoing.tenant {
         Some(TenantRef::Id(id)) => {
             headers.insert("accountid", id.account().into());
@@ -446,28 +414,7 @@ fn missing_token_hint(file: &Path, error: &AdminTokenError) -> String {
     }
 }
 
-async fn send_http1<S>(stream: S, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, BoxedTransportError>
-where
-    S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static,
-{
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    // Connection errors are also reported by the request.
-    tokio::spawn(connection);
-    Ok(sender.send_request(request).await?)
-}
-
-async fn send_http2<S>(stream: S, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, BoxedTransportError>
-where
-    S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static,
-{
-    let (mut sender, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;
-    tokio::spawn(connection);
-    Ok(sender.send_request(request).await?)
-}
-
-async fn read_response(
-    response: Response<Incoming>,
-) -> Result<(HttpReply, Option<AdminChallenge>), BoxedTransportError> {
+async fn read_response(response: Response<Body>) -> Result<(HttpReply, Option<AdminChallenge>), BoxedTransportError> {
     let status = response.status().as_u16();
     let code = ErrorCode::from_headers(response.headers());
     let is_html = media_type(response.headers()) == "text/html";
@@ -501,21 +448,16 @@ async fn read_response(
 mod tests {
     use super::*;
 
-    fn target(addr: &str, is_tls: bool) -> Result<(bool, String, u16, String), ConnectionError> {
-        let target = TargetUrl::parse(addr, "/a?b=c", is_tls)?;
-        Ok((target.is_tls, target.host, target.port, target.path))
+    fn target(addr: &str, is_tls: bool) -> Result<String, ConnectionError> {
+        target_url(addr, "/a?b=c", is_tls).map(String::from)
     }
 
     #[test]
-    fn addresses_are_parsed_into_scheme_host_port_and_path() {
-        let expected = |is_tls, host: &str, port, path: &str| Some((is_tls, host.to_owned(), port, path.to_owned()));
-        assert_eq!(target("n1:7", false).ok(), expected(false, "n1", 7, "/a?b=c"));
-        assert_eq!(target("n1:7", true).ok(), expected(true, "n1", 7, "/a?b=c"));
-        assert_eq!(
-            target("https://n1/x/", false).ok(),
-            expected(true, "n1", 443, "/x/a?b=c")
-        );
-        assert_eq!(target("[::1]:7", true).ok(), expected(true, "::1", 7, "/a?b=c"));
+    fn addresses_are_completed_to_urls() {
+        assert_eq!(target("n1:7", false).unwrap(), "http://n1:7/a?b=c");
+        assert_eq!(target("n1:7", true).unwrap(), "https://n1:7/a?b=c");
+        assert_eq!(target("https://n1/x/", false).unwrap(), "https://n1/x/a?b=c");
+        assert_eq!(target("[::1]:7", true).unwrap(), "https://[::1]:7/a?b=c");
         assert!(matches!(
             target("http://n1:7", true),
             Err(ConnectionError::PlaintextAddress(_))

@@ -248,7 +248,7 @@ pub(crate) async fn run_command(
             return Ok(writeln!(out, "{text}")?);
         }
         CliCommand::Login(command_args) => serde_json::to_string(&login::login(client, addrs, command_args).await?)?,
-        CliCommand::Logout => serde_json::to_string(&login::logout(client, addrs)?)?,
+        CliCommand::Logout => serde_json::to_string(&login::logout(client, addrs).await?)?,
         CliCommand::Token => {
             let token = login::token(client, addrs).await?;
             if !arguments.json {

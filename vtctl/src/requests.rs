@@ -3,6 +3,7 @@
 use super::connection::{HttpReply, NodeHttpClient};
 use common_base::config::Period;
 use common_base::error_code::ErrorCode;
+use common_server::http_client::root_cause;
 use common_server::reverse_proxy::BODY_LIMIT_ADVICE;
 use hyper::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -194,7 +195,7 @@ pub(crate) async fn send_for_reply(
     let response = client.call(addr, method, path, body, timeout).await;
     let response = response.map_err(|failure| {
         let addr = addr.to_owned();
-        let error = format_error_chain(failure.error.as_ref());
+        let error = root_cause(failure.error.as_ref());
         if failure.was_sent {
             NodeRequestError::NoResponse { addr, error }
         } else {
@@ -252,20 +253,6 @@ fn error_message(body: &str) -> String {
     }
     let parsed = serde_json::from_str::<NodeErrorBody>(body);
     parsed.map_or_else(|_| body.trim().to_owned(), |parsed| parsed.error)
-}
-
-/// Formats an error and its sources, omitting repeated messages.
-pub(crate) fn format_error_chain(error: &(dyn std::error::Error + 'static)) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        let cause = error.to_string();
-        if !text.contains(&cause) {
-            text = format!("{text}: {cause}");
-        }
-        source = error.source();
-    }
-    text
 }
 
 #[cfg(test)]

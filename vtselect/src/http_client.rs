@@ -1,27 +1,20 @@
 //! The HTTP client for servers that the operator configures by URL: the remote write server and Alertmanager.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use common_base::config::redact_secrets;
-use common_base::tls::TrustedCertificates;
 use common_model::time::UnixNanos;
-use common_server::blocking_client::build_agent;
-use common_server::forward_proxy::{ForwardProxy, ProxyRules, proxy_note};
+use common_server::http_client::{HttpClientError, external_builder, proxy_note, root_cause};
 use common_server::reverse_proxy::{BODY_LIMIT_ADVICE, MAX_SPLIT_BODY_BYTES};
 use jiff::fmt::rfc2822::DateTimeParser;
-use percent_encoding::percent_decode_str;
-use std::io::Read as _;
+use reqwest::Client;
 use std::time::Duration;
-use ureq::Agent;
 use url::Url;
 
 /// Upper limit for the delay that a server requests with `Retry-After`.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(3_600);
 
 /// Number of bytes of a response that are read.
-const MAX_RESPONSE_BYTES: u64 = 4 << 10;
-
-const AUTHORIZATION: &str = "authorization";
+const MAX_RESPONSE_BYTES: usize = 4 << 10;
 
 /// The reason why a URL cannot be used. It does not repeat the URL, which may contain a password.
 #[derive(Debug, thiserror::Error)]
@@ -36,15 +29,11 @@ pub(crate) enum HttpUrlError {
 
 /// A URL that receives POST requests.
 pub(crate) struct HttpEndpoint {
-    agent: Agent,
-    url: String,
-    /// The URL without secrets, for logging.
-    redacted_url: String,
-    /// Basic auth credentials from the URL.
-    credentials: Option<String>,
+    http: Client,
+    /// May include credentials, which are sent with Basic authentication.
+    url: Url,
     /// The flag that sets the URL, for error messages.
     flag: &'static str,
-    proxy: Option<&'static ForwardProxy>,
 }
 
 /// The outcome of one attempt to send a request.
@@ -59,75 +48,56 @@ pub(crate) enum PostOutcome {
 
 impl HttpEndpoint {
     /// Creates a client whose requests take at most `timeout`.
-    pub(crate) fn new(mut url: Url, flag: &'static str, timeout: Duration) -> Self {
-        let proxy = ProxyRules::from_environment().proxy_for(url.as_str());
-        let config = Agent::config_builder()
-            .proxy(proxy.map(ForwardProxy::to_ureq))
-            .timeout_global(Some(timeout))
-            // The agent would follow a redirect with a GET request, without the body.
-            .max_redirects(0)
-            .http_status_as_error(false);
-        let trusted = if url.scheme() == "https" || proxy.is_some_and(ForwardProxy::uses_tls) {
-            TrustedCertificates::from_system()
-        } else {
-            TrustedCertificates::default()
-        };
-        let redacted_url = redact_secrets(url.as_str());
-        let credentials = basic_auth_header(&url);
-        // Remove the credentials, which the agent would send without percent-decoding them. This only fails for URLs
-        // without a host.
-        let _ = url.set_username("").and_then(|()| url.set_password(None));
-        Self {
-            agent: build_agent(config.build(), trusted),
-            url: url.into(),
-            redacted_url,
-            credentials,
-            flag,
-            proxy,
-        }
+    ///
+    /// # Errors
+    /// Fails if TLS cannot be set up.
+    pub(crate) fn new(url: Url, flag: &'static str, timeout: Duration) -> Result<Self, HttpClientError> {
+        let http = external_builder(&url, None)?.timeout(timeout).build()?;
+        Ok(Self { http, url, flag })
     }
 
-    pub(crate) fn redacted_url(&self) -> &str {
-        &self.redacted_url
+    /// Returns the URL without secrets, for logging.
+    pub(crate) fn redacted_url(&self) -> String {
+        redact_secrets(self.url.as_str())
     }
 
-    /// Sends a request once, and blocks until it ends. An `Authorization` header takes precedence over the credentials
-    /// in the URL.
-    pub(crate) fn post(&self, headers: &[(&str, &str)], body: &[u8]) -> PostOutcome {
-        let mut outcome = self.send(headers, body);
+    /// Sends a request once. An `Authorization` header takes precedence over the credentials in the URL.
+    pub(crate) async fn post(&self, headers: &[(String, String)], body: Bytes) -> PostOutcome {
+        let mut outcome = self.send(headers, body).await;
         if let PostOutcome::Retry(error, _) | PostOutcome::Rejected(error) = &mut outcome {
-            error.push_str(&proxy_note(self.proxy));
+            error.push_str(&proxy_note(self.url.as_str()));
         }
         outcome
     }
 
-    fn send(&self, headers: &[(&str, &str)], body: &[u8]) -> PostOutcome {
-        let mut request = self
-            .agent
-            .post(&self.url)
-            .header("User-Agent", concat!("vt/", env!("CARGO_PKG_VERSION")));
-        for (name, value) in headers {
-            request = request.header(*name, *value);
-        }
-        if !headers.iter().any(|(name, _)| name.eq_ignore_ascii_case(AUTHORIZATION))
-            && let Some(credentials) = &self.credentials
+    async fn send(&self, headers: &[(String, String)], body: Bytes) -> PostOutcome {
+        let mut url = self.url.clone();
+        if headers
+            .iter()
+            .any(|(name, _)| name.eq_ignore_ascii_case("authorization"))
         {
-            request = request.header(AUTHORIZATION, credentials.as_str());
+            // This only fails for URLs without a host.
+            let _ = url.set_username("").and_then(|()| url.set_password(None));
         }
-        let mut response = match request.send(body) {
+        let mut request = self.http.post(url).body(body);
+        for (name, value) in headers {
+            request = request.header(name, value);
+        }
+        let mut response = match request.send().await {
             Ok(response) => response,
-            Err(error) => return PostOutcome::Retry(redact_secrets(&error.to_string()), Duration::ZERO),
+            Err(error) => return PostOutcome::Retry(root_cause(&error), Duration::ZERO),
         };
         let status = response.status().as_u16();
         let delay = response.headers().get("retry-after");
         let delay = delay.and_then(|value| parse_retry_after(value.to_str().ok()?, UnixNanos::now()));
         let mut start = Vec::new();
         // If the body breaks off, the status and the part that has arrived decide.
-        let _ = response
-            .body_mut()
-            .as_reader()
-            .take(MAX_RESPONSE_BYTES)
-            .read_to_end(&mut start);
+        while start.len() < MAX_RESPONSE_BYTES
+            && let Ok(Some(chunk)) = response.chunk().await
+        {
+            start.extend_from_slice(&chunk);
+        }
+        start.truncate(MAX_RESPONSE_BYTES);
         let text = String::from_utf8_lossy(&start);
         let text = text.trim_start_matches('\u{feff}').trim();
         let advice = format!("check {} and its credentials", self.flag);
@@ -188,13 +158,6 @@ pub(crate) fn parse_http_url(url: &str) -> Result<Url, HttpUrlError> {
         "http" | "https" => Ok(parsed),
         other => Err(HttpUrlError::UnsupportedScheme(other.to_owned())),
     }
-}
-
-/// Builds a Basic auth header value from the percent-encoded user and password of a URL.
-fn basic_auth_header(url: &Url) -> Option<String> {
-    let encoded = format!("{}:{}", url.username(), url.password().unwrap_or_default());
-    let decoded: Vec<u8> = percent_decode_str(&encoded).collect();
-    (encoded != ":").then(|| format!("Basic {}", STANDARD.encode(decoded)))
 }
 
 /// Parses a `Retry-After` header, which is either a number of seconds or a date.

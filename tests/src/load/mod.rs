@@ -8,7 +8,7 @@ mod read_back;
 mod spans;
 
 use self::check::stored_spans;
-use self::export::{ExportOutcome, agent, post, try_post};
+use self::export::{ExportOutcome, post, try_post};
 use self::spans::{otlp_span, span_name};
 use crate::process::{Client, Server, TEST_TIMEOUT};
 use prost::Message;
@@ -143,10 +143,10 @@ impl Workload {
     /// # Panics
     /// If the server exits unexpectedly or permanently rejects a request.
     pub fn run(&self, lane: u8, url: &str, requests: u16) {
-        let agent = agent();
+        let client = crate::http::client();
         for number in 0..requests {
             let (key, body) = self.next_request(lane, number);
-            while let Some(reply) = self.is_running().then(|| post(&agent, url, &body)) {
+            while let Some(reply) = self.is_running().then(|| post(&client, url, &body)) {
                 match reply {
                     ExportOutcome::Stored => {
                         self.acknowledge(key);
@@ -168,7 +168,7 @@ impl Workload {
     /// # Panics
     /// If a request fails twice.
     pub fn run_on_cluster(&self, lane: u8, urls: &[String], pause: Duration) {
-        let agent = agent();
+        let client = crate::http::client();
         for number in 0..u16::MAX {
             let started = Instant::now();
             let (key, body) = self.next_request(lane, number);
@@ -180,7 +180,7 @@ impl Workload {
                     self.mark_sent_again(key);
                 }
                 sent = true;
-                match try_post(&agent, url, &body) {
+                match try_post(&client, url, &body) {
                     ExportOutcome::Stored => {
                         self.acknowledge(key);
                         break;
@@ -208,11 +208,11 @@ impl Workload {
 
     /// Sends requests until stopped, and retries each of them until it is acknowledged, whatever the failure.
     pub fn run_through_outages(&self, lane: u8, url: &str) {
-        let agent = agent();
+        let client = crate::http::client();
         for number in (0..u16::MAX).take_while(|_| self.is_running()) {
             let (key, body) = self.next_request(lane, number);
             while self.is_running() {
-                if let ExportOutcome::Stored = try_post(&agent, url, &body) {
+                if let ExportOutcome::Stored = try_post(&client, url, &body) {
                     self.acknowledge(key);
                     break;
                 }
@@ -271,11 +271,11 @@ impl Workload {
     /// # Panics
     /// If the server exits unexpectedly, or a flush or merge fails.
     pub fn run_flushes_and_merges(&self, url: &str, pause_millis: u64) {
-        let agent = agent();
+        let client = crate::http::client();
         let mut random = Random::new(derive_seed(self.seed, u64::MAX));
         while self.is_running() {
             let operation = random.one_of(&["force_flush", "force_flush", "force_merge"]);
-            match agent.post(format!("{url}/internal/{operation}")).send_empty() {
+            match client.post(format!("{url}/internal/{operation}")).send() {
                 Ok(response) => assert_eq!(response.status(), 200, "{operation}"),
                 Err(error) => return self.assert_exit_expected(&error.to_string()),
             }
@@ -336,12 +336,12 @@ impl Workload {
             .filter(|entry| entry.state != RequestState::Acknowledged || random.below(20) == 0)
             .map(|entry| (entry.lane, entry.number))
             .collect();
-        let agent = agent();
+        let client = crate::http::client();
         let url = server.url("");
         for (lane, number) in to_resend {
             let request = self.request(lane, number);
             loop {
-                match post(&agent, &url, &request.body) {
+                match post(&client, &url, &request.body) {
                     ExportOutcome::Stored => break self.acknowledge(request.key),
                     ExportOutcome::RetryLater => std::thread::sleep(Duration::from_millis(20)),
                     ExportOutcome::Failed(reason) => panic!("no response: {reason}"),

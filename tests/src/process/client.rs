@@ -1,32 +1,31 @@
 //! An HTTP client for a server under test.
 
-use super::TEST_TIMEOUT;
+use crate::http;
+use futures::FutureExt as _;
+use reqwest::Method;
+use reqwest::blocking::{RequestBuilder, Response};
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::path::PathBuf;
 
 /// An HTTP client for one server. Clones can outlive the server.
 #[derive(Clone, Debug)]
 pub struct Client {
     http: SocketAddr,
-    scheme: &'static str,
+    ca_pem: Option<String>,
     headers: Vec<(String, String)>,
-    agent: ureq::Agent,
+    connections: reqwest::blocking::Client,
+    /// The network namespace of `connections`.
+    namespace: Option<PathBuf>,
 }
 
 impl Client {
     pub(super) fn new(http: SocketAddr, ca_pem: Option<&str>) -> Self {
-        let config = ureq::Agent::config_builder()
-            .http_status_as_error(false)
-            .timeout_global(Some(TEST_TIMEOUT));
-        let (scheme, config) = match ca_pem {
-            None => ("http", config),
-            Some(pem) => ("https", config.tls_config(tls_config_for_ca(pem))),
-        };
         Self {
             http,
-            scheme,
+            ca_pem: ca_pem.map(str::to_owned),
             headers: Vec::new(),
-            agent: config.build().new_agent(),
+            connections: connect(ca_pem),
+            namespace: current_namespace(),
         }
     }
 
@@ -39,10 +38,24 @@ impl Client {
         }
     }
 
-    fn get_request(&self, path: &str) -> ureq::RequestBuilder<ureq::typestate::WithoutBody> {
-        let request = self.agent.get(self.url(path));
+    /// Starts a request from the network namespace of the calling thread.
+    fn request(&self, method: Method, path: &str) -> RequestBuilder {
+        let request = if current_namespace() == self.namespace {
+            self.connections.request(method, self.url(path))
+        } else {
+            connect(self.ca_pem.as_deref()).request(method, self.url(path))
+        };
         let headers = self.headers.iter();
         headers.fold(request, |request, (name, value)| request.header(name, value))
+    }
+
+    fn send_get(&self, path: &str) -> reqwest::Result<Response> {
+        without_task_budget(|| self.request(Method::GET, path).send())
+    }
+
+    fn send_post(&self, path: &str, content_type: &str, body: &[u8]) -> reqwest::Result<Response> {
+        let request = self.request(Method::POST, path).header("Content-Type", content_type);
+        without_task_budget(|| request.body(body.to_vec()).send())
     }
 
     /// The address of the HTTP server.
@@ -52,12 +65,13 @@ impl Client {
 
     /// Returns the full `http://…` or `https://…` URL for `path`, which starts with a slash.
     pub fn url(&self, path: &str) -> String {
-        format!("{}://{}{path}", self.scheme, self.http)
+        let scheme = if self.ca_pem.is_some() { "https" } else { "http" };
+        format!("{scheme}://{}{path}", self.http)
     }
 
     /// Sends a GET request and returns the status and body.
     pub fn get(&self, path: &str) -> (u16, String) {
-        read(self.get_request(path).call())
+        read(self.send_get(path))
     }
 
     /// Sends a GET request and returns the body, or `None` if there is no response.
@@ -65,7 +79,7 @@ impl Client {
     /// # Panics
     /// If the status is not 200 or the response is marked as partial.
     pub fn try_get_complete(&self, path: &str) -> Option<String> {
-        let response = self.get_request(path).call().ok()?;
+        let response = self.send_get(path).ok()?;
         let partial = response.headers().contains_key("x-partial-response");
         let (status, body) = read(Ok(response));
         assert_eq!(status, 200, "GET {path}: {body}");
@@ -75,13 +89,13 @@ impl Client {
 
     /// True if a GET request returns status 200 and is marked as partial.
     pub fn is_partial(&self, path: &str) -> bool {
-        let response = self.get_request(path).call().expect("a response");
+        let response = self.send_get(path).expect("a response");
         response.status() == 200 && response.headers().contains_key("x-partial-response")
     }
 
     /// Sends a GET request and returns the status and body, or `None` if the response is missing or truncated.
     pub fn try_get(&self, path: &str) -> Option<(u16, String)> {
-        try_read(self.get_request(path).call().ok()?).ok()
+        try_read(self.send_get(path).ok()?).ok()
     }
 
     /// Sends a GET request and returns the body. Any outcome other than status 200 is an error.
@@ -101,30 +115,18 @@ impl Client {
 
     /// Sends a POST request and returns the status and body.
     pub fn post(&self, path: &str, content_type: &str, body: &[u8]) -> (u16, String) {
-        let request = self.agent.post(self.url(path)).header("Content-Type", content_type);
-        let headers = self.headers.iter();
-        let request = headers.fold(request, |request, (name, value)| request.header(name, value));
-        read(request.send(body))
+        read(self.send_post(path, content_type, body))
     }
 
     /// Like [`Self::post`], but with protobuf. The binary response is converted lossily, so that tests can inspect the
     /// strings in it.
     pub fn post_protobuf(&self, path: &str, body: &[u8]) -> (u16, String) {
-        let request = self.agent.post(self.url(path));
-        let request = request.header("Content-Type", "application/x-protobuf");
-        let headers = self.headers.iter();
-        let request = headers.fold(request, |request, (name, value)| request.header(name, value));
-        let mut response = request.send(body).expect("a response");
-        let body = response.body_mut().read_to_vec().expect("a body");
-        (response.status().as_u16(), String::from_utf8_lossy(&body).into_owned())
+        self.post(path, "application/x-protobuf", body)
     }
 
     /// Like [`Self::post`], but returns only the status, or `None` if the server is unreachable.
     pub fn try_post(&self, path: &str, content_type: &str, body: &[u8]) -> Option<u16> {
-        let request = self.agent.post(self.url(path)).header("Content-Type", content_type);
-        let headers = self.headers.iter();
-        let request = headers.fold(request, |request, (name, value)| request.header(name, value));
-        request.send(body).ok().map(|response| response.status().as_u16())
+        Some(self.send_post(path, content_type, body).ok()?.status().as_u16())
     }
 
     /// Sends OTLP/JSON and asserts that it was accepted.
@@ -143,21 +145,25 @@ impl Client {
     }
 }
 
-fn tls_config_for_ca(pem: &str) -> ureq::tls::TlsConfig {
-    let certificate = ureq::tls::Certificate::from_pem(pem.as_bytes()).expect("a certificate");
-    let provider = tokio_rustls::rustls::crypto::ring::default_provider();
-    ureq::tls::TlsConfig::builder()
-        .root_certs(ureq::tls::RootCerts::new_with_certs(&[certificate]))
-        .unversioned_rustls_crypto_provider(Arc::new(provider))
-        .build()
+fn connect(ca_pem: Option<&str>) -> reqwest::blocking::Client {
+    without_task_budget(|| http::builder(ca_pem).build()).expect("an HTTP client")
 }
 
-fn read(response: Result<ureq::http::Response<ureq::Body>, ureq::Error>) -> (u16, String) {
+fn current_namespace() -> Option<PathBuf> {
+    std::fs::read_link("/proc/thread-self/ns/net").ok()
+}
+
+/// Lets async tests make blocking calls. A task that has used up its budget is woken only after it has yielded, which a
+/// blocking call never does.
+fn without_task_budget<T>(call: impl FnOnce() -> T) -> T {
+    let call = tokio::task::unconstrained(async { call() });
+    call.now_or_never().expect("the call awaits nothing")
+}
+
+fn read(response: reqwest::Result<Response>) -> (u16, String) {
     try_read(response.expect("a response")).expect("a body")
 }
 
-fn try_read(mut response: ureq::http::Response<ureq::Body>) -> Result<(u16, String), ureq::Error> {
-    let status = response.status().as_u16();
-    let body = response.body_mut().with_config().limit(1 << 30).lossy_utf8(true);
-    Ok((status, body.read_to_string()?))
+fn try_read(response: Response) -> reqwest::Result<(u16, String)> {
+    Ok((response.status().as_u16(), without_task_budget(|| response.text())?))
 }

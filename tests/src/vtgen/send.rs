@@ -5,6 +5,7 @@ use super::traces::GeneratedTrace;
 use super::traffic::Traffic;
 use super::{GeneratorOptions, RunCounters};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use reqwest::blocking::Client;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::Sender as SampleSender;
@@ -88,7 +89,7 @@ pub(super) fn add(counter: &AtomicU64, amount: u64) {
     counter.fetch_add(amount, Ordering::Relaxed);
 }
 
-pub(super) fn agent() -> ureq::Agent {
-    let config = ureq::Agent::config_builder().http_status_as_error(false);
-    config.timeout_global(Some(RETRY_TIMEOUT)).build().new_agent()
+pub(super) fn client() -> Client {
+    let builder = crate::http::builder(None).timeout(RETRY_TIMEOUT);
+    builder.build().expect("an HTTP client")
 }

@@ -1,8 +1,9 @@
 //! Reads acknowledged traces back by their ids.
 
 use super::RunCounters;
-use super::send::{add, agent};
+use super::send::{add, client};
 use super::traces::GeneratedTrace;
+use reqwest::blocking::Client;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
@@ -39,7 +40,7 @@ pub(super) struct Verifier<'c> {
     base_url: String,
     counters: &'c RunCounters,
     samples: Receiver<GeneratedTrace>,
-    agent: ureq::Agent,
+    client: Client,
 }
 
 impl<'c> Verifier<'c> {
@@ -50,7 +51,7 @@ impl<'c> Verifier<'c> {
             base_url: select.trim_end_matches('/').to_owned(),
             counters,
             samples,
-            agent: agent(),
+            client: client(),
         };
         (verifier, sender)
     }
@@ -73,14 +74,12 @@ impl<'c> Verifier<'c> {
     fn fetch_span_count(&self, generated: &GeneratedTrace) -> u64 {
         let url = format!("{}/select/jaeger/api/traces/{:032x}", self.base_url, generated.trace);
         let response = self
-            .agent
+            .client
             .get(url)
-            .call()
+            .send()
             .ok()
             .filter(|response| response.status().is_success());
-        let body = response
-            .and_then(|mut response| response.body_mut().read_to_vec().ok())
-            .unwrap_or_default();
+        let body = response.and_then(|response| response.bytes().ok()).unwrap_or_default();
         let response: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
         response["data"][0]["spans"]
             .as_array()

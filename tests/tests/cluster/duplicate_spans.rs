@@ -160,8 +160,15 @@ fn slow_zipkin_spans_sent_in_two_parts_are_merged() {
     let node = ServerOptions::default().flag("--zipkin.listenAddr=127.0.0.1:0").start();
     let send = |version: u8, span: Value| {
         let url = format!("http://{}/api/v{version}/spans", node.listener("zipkin"));
-        let request = ureq::post(url).header("Content-Type", "application/json");
-        request.send(json!([span]).to_string()).unwrap();
+        let request = tests::http::client()
+            .post(url)
+            .header("Content-Type", "application/json");
+        request
+            .body(json!([span]).to_string())
+            .send()
+            .unwrap()
+            .error_for_status()
+            .unwrap();
     };
     let start = UnixNanos::now().0 / 1_000 - 100_000_000;
     let shop = json!({ "serviceName": "shop" });

@@ -327,13 +327,15 @@ fn an_unauthenticated_request_gets_a_challenge() {
     let server = ServerOptions::default()
         .flag(path_flag("auth.config", &config_dir.write_users("")))
         .start();
-    let agent = ureq::Agent::new_with_config(ureq::Agent::config_builder().http_status_as_error(false).build());
-    let response = agent.get(server.url("/jaeger/api/services")).call().unwrap();
+    let client = tests::http::client();
+    let response = client.get(server.url("/jaeger/api/services")).send().unwrap();
     let challenge = response.headers()["www-authenticate"].to_str().unwrap();
     assert!(challenge.starts_with("Basic realm="), "{challenge}");
     // Exporters read the response body if it is in the OTLP error format.
-    let request = agent.post(server.url("/v1/traces")).content_type("application/json");
-    let body = request.send("{}").unwrap().body_mut().read_to_string().unwrap();
+    let request = client
+        .post(server.url("/v1/traces"))
+        .header("Content-Type", "application/json");
+    let body = request.body("{}").send().unwrap().text().unwrap();
     let expected = serde_json::json!({"code": 16, "message": "credentials are required"});
     assert_eq!(serde_json::from_str::<serde_json::Value>(&body).unwrap(), expected);
 }
@@ -345,15 +347,15 @@ fn cors_preflight_requests_need_no_credentials() {
         .flag(path_flag("auth.config", &config_dir.write_users("")))
         .flag("--http.corsOrigins=https://shop.example")
         .start();
-    let agent = ureq::Agent::new_with_config(ureq::Agent::config_builder().http_status_as_error(false).build());
+    let client = tests::http::client();
     let send = |method: &str, path: &str, origin: &str| {
-        let request = ureq::http::Request::builder().method(method).uri(server.url(path));
+        let request = client.request(method.parse().unwrap(), server.url(path));
         let request = request
             .header("origin", origin)
             .header("content-type", "application/json")
             .header("access-control-request-method", "POST")
             .header("access-control-request-headers", "authorization,accountid");
-        let response = agent.run(request.body("{}").unwrap()).unwrap();
+        let response = request.body("{}").send().unwrap();
         let headers = ["access-control-allow-origin", "access-control-allow-headers"];
         let [origin, allowed] =
             headers.map(|name| response.headers().get(name).map(|v| v.to_str().unwrap().to_owned()));

@@ -4,10 +4,9 @@
 use opentelemetry_proto::tonic::common::v1::{AnyValue, ArrayValue, KeyValue, KeyValueList, any_value::Value};
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message;
-use std::io::{Read, Write};
+use std::io::Write;
 use tests::load::{self, Random, attribute, request_for_service};
-use tests::process::{Server, TEST_TIMEOUT};
-use ureq::SendBody;
+use tests::process::Server;
 
 pub(super) const PROTOBUF: &str = "application/x-protobuf";
 pub(super) const JSON: &str = "application/json";
@@ -24,28 +23,26 @@ pub(super) struct ExportReply {
     text: String,
 }
 
-fn send(server: &Server, headers: &[(&str, &str)], body: SendBody) -> ExportReply {
-    let config = ureq::Agent::config_builder().http_status_as_error(false);
-    let agent = config.timeout_global(Some(TEST_TIMEOUT)).build().new_agent();
-    let request = agent.post(server.url("/v1/traces"));
+/// The body is chunked, unless `headers` declare its length.
+fn send(server: &Server, headers: &[(&str, &str)], body: impl Into<Vec<u8>>) -> ExportReply {
+    let mut request = tests::http::client().post(server.url("/v1/traces"));
+    if headers.iter().all(|(name, _)| *name != "Content-Length") {
+        request = request.header("Transfer-Encoding", "chunked");
+    }
     let request = headers
         .iter()
         .fold(request, |request, (name, value)| request.header(*name, *value));
-    let mut response = request.send(body).expect("a response");
+    let response = request.body(body.into()).send().expect("a response");
     let retry_after = response.headers().get("retry-after");
     ExportReply {
         status: response.status().as_u16(),
         retry_after: retry_after.map(|value| value.to_str().expect("text").to_owned()),
-        text: String::from_utf8_lossy(&response.body_mut().read_to_vec().expect("a body")).into_owned(),
+        text: response.text().expect("a body"),
     }
 }
 
 pub(super) fn post(server: &Server, content_type: &str, body: &[u8]) -> ExportReply {
-    send(
-        server,
-        &[("Content-Type", content_type)],
-        SendBody::from_reader(&mut &*body),
-    )
+    send(server, &[("Content-Type", content_type)], body)
 }
 
 /// Posts spans, some of which may be invalid, and asserts that the response lists these rejections.
@@ -179,13 +176,13 @@ fn truncated_and_non_otlp_bodies_are_rejected() {
     );
     let brotli = [("Content-Type", PROTOBUF), ("Content-Encoding", "br")];
     assert_reply(
-        &send(&server, &brotli, SendBody::from_reader(&mut &*valid_body)),
+        &send(&server, &brotli, &valid_body[..]),
         415,
         "unsupported content encoding \"br\"",
     );
     for encoding in ["gzip", "zstd", "snappy", "deflate", "lz4"] {
         let headers = [("Content-Type", PROTOBUF), ("Content-Encoding", encoding)];
-        let reply = send(&server, &headers, SendBody::from_reader(&mut &b"no archive"[..]));
+        let reply = send(&server, &headers, "no archive");
         assert_reply(&reply, 400, &format!("cannot decompress the {encoding} body"));
     }
     assert_eq!(
@@ -259,7 +256,7 @@ fn compression_bombs_are_rejected() {
     let bombs = compression_bombs();
     let send_bomb = |encoding: &str, bomb: &[u8]| {
         let headers = [("Content-Type", PROTOBUF), ("Content-Encoding", encoding)];
-        send(&server, &headers, SendBody::from_reader(&mut &*bomb))
+        send(&server, &headers, bomb)
     };
     let too_large = "the decompressed body is larger than 64MiB (--opentelemetry.traces.maxRequestSize)";
     for (encoding, bomb) in &bombs {
@@ -291,21 +288,13 @@ fn a_hundred_megabyte_body_is_rejected() {
     let expected = "the body is larger than 64MiB (--opentelemetry.traces.maxRequestSize)";
     let length = (100 * MIB).to_string();
     let headers = ("Content-Type", PROTOBUF);
-    let zeros = || std::io::repeat(0).take(100 * MIB as u64);
+    let zeros = || vec![0_u8; 100 * MIB];
     std::thread::scope(|scope| {
         for _ in 0..2 {
             scope.spawn(|| {
                 let declared = [headers, ("Content-Length", length.as_str())];
-                assert_reply(
-                    &send(&server, &declared, SendBody::from_owned_reader(zeros())),
-                    413,
-                    expected,
-                );
-                assert_reply(
-                    &send(&server, &[headers], SendBody::from_owned_reader(zeros())),
-                    413,
-                    expected,
-                );
+                assert_reply(&send(&server, &declared, zeros()), 413, expected);
+                assert_reply(&send(&server, &[headers], zeros()), 413, expected);
             });
         }
     });

@@ -9,9 +9,12 @@ const TRACE: &str = "0102030405060708090a0b0c0d0e0f10";
 const BROWSER_ENCODINGS: &str = "gzip, deflate, br, zstd";
 
 fn content_encoding(server: &Server, path: &str, accepted: &str) -> String {
-    let response = ureq::get(server.url(path))
+    let response = tests::http::client()
+        .get(server.url(path))
         .header("accept-encoding", accepted)
-        .call()
+        .send()
+        .unwrap()
+        .error_for_status()
         .unwrap();
     let encoding = response.headers().get("content-encoding");
     encoding.map_or("", |value| value.to_str().unwrap()).to_owned()

@@ -46,8 +46,11 @@ fn startup_error(options: ServerOptions) -> String {
 
 /// Signs in to the web UI, and returns the cookie.
 fn sign_in(server: &Server, token: &str) -> Option<String> {
-    let response = ureq::post(server.url("/select/ui/session")).send_form([("password", token)]);
-    let response = response.ok()?;
+    let response = tests::http::client()
+        .post(server.url("/select/ui/session"))
+        .form(&[("password", token)])
+        .send();
+    let response = response.ok()?.error_for_status().ok()?;
     let cookie = response.headers()["set-cookie"].to_str().unwrap();
     cookie.split(';').next().map(str::to_owned)
 }

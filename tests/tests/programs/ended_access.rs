@@ -14,10 +14,12 @@ use tonic_health::pb::health_client::HealthClient;
 
 /// Starts a live tail with this header.
 pub(crate) fn try_open_tail(server: &Server, name: &str, value: &str) -> Result<impl BufRead + use<>, String> {
-    let request = ureq::get(server.url("/select/logsql/tail?query=*&offset=0s")).header(name, value);
-    let response = request.config().timeout_global(Some(TEST_TIMEOUT)).build().call();
+    let request = tests::http::client()
+        .get(server.url("/select/logsql/tail?query=*&offset=0s"))
+        .header(name, value);
+    let response = request.send().and_then(|response| response.error_for_status());
     let response = response.map_err(|error| error.to_string())?;
-    Ok(BufReader::new(response.into_body().into_reader()))
+    Ok(BufReader::new(response))
 }
 
 fn open_tail(server: &Server, name: &str, value: &str) -> impl BufRead + use<> {

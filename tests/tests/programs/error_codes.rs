@@ -5,14 +5,11 @@ use tests::process::{Server, ServerOptions};
 
 /// Returns the error code of the response to an empty `POST`.
 fn error_code(server: &Server, path: &str, token: &str) -> Option<String> {
-    let agent = ureq::Agent::config_builder()
-        .http_status_as_error(false)
-        .build()
-        .new_agent();
-    let request = agent
+    let client = tests::http::client();
+    let request = client
         .post(server.url(path))
         .header("authorization", format!("Bearer {token}"));
-    let response = request.send_empty().unwrap();
+    let response = request.send().unwrap();
     let code = response.headers().get("x-error-code")?;
     Some(code.to_str().unwrap().to_owned())
 }

@@ -19,16 +19,15 @@ use tonic_prost::ProstCodec;
 
 /// Posts a body to one of the server's listeners. Returns the status and the response body.
 pub(crate) fn post(server: &Server, listener: &str, path: &str, content_type: &str, body: &[u8]) -> (u16, String) {
-    let agent = ureq::Agent::config_builder()
-        .http_status_as_error(false)
-        .build()
-        .new_agent();
+    let client = tests::http::client();
     let url = format!("http://{}{path}", server.listener(listener));
-    let mut response = agent.post(url).header("Content-Type", content_type).send(body).unwrap();
-    (
-        response.status().as_u16(),
-        response.body_mut().read_to_string().unwrap(),
-    )
+    let response = client
+        .post(url)
+        .header("Content-Type", content_type)
+        .body(body.to_vec())
+        .send()
+        .unwrap();
+    (response.status().as_u16(), response.text().unwrap())
 }
 
 /// Calls a gRPC method whose request has only field 1: a string, or a message as bytes.
@@ -239,19 +238,18 @@ fn the_zipkin_port_allows_configured_cors_origins() {
         .flag("--zipkin.listenAddr=127.0.0.1:0")
         .flag("--http.corsOrigins=https://shop.example")
         .start();
-    let agent = ureq::Agent::config_builder()
-        .http_status_as_error(false)
-        .build()
-        .new_agent();
+    let client = tests::http::client();
     for (site, is_allowed) in [("https://shop.example", true), ("https://other.example", false)] {
         // Browsers send this preflight request before they post JSON.
-        let request = ureq::http::Request::builder()
-            .method("OPTIONS")
-            .uri(format!("http://{}/api/v2/spans", server.listener("zipkin")))
+        let request = client
+            .request(
+                reqwest::Method::OPTIONS,
+                format!("http://{}/api/v2/spans", server.listener("zipkin")),
+            )
             .header("origin", site)
             .header("access-control-request-method", "POST")
             .header("access-control-request-headers", "content-type");
-        let response = agent.run(request.body("{}").unwrap()).unwrap();
+        let response = request.body("{}").send().unwrap();
         let allowed = response.headers().get("access-control-allow-origin");
         assert_eq!(allowed.is_some(), is_allowed, "{site}");
     }
@@ -263,16 +261,10 @@ fn get_strategy(server: &Server, query: &str) -> (u16, String) {
 }
 
 fn get(server: &Server, listener: &str, path: &str) -> (u16, String) {
-    let agent = ureq::Agent::config_builder()
-        .http_status_as_error(false)
-        .build()
-        .new_agent();
+    let client = tests::http::client();
     let url = format!("http://{}{path}", server.listener(listener));
-    let mut response = agent.get(url).call().unwrap();
-    (
-        response.status().as_u16(),
-        response.body_mut().read_to_string().unwrap(),
-    )
+    let response = client.get(url).send().unwrap();
+    (response.status().as_u16(), response.text().unwrap())
 }
 
 /// The fields of `SamplingStrategyResponse` that the tests need.

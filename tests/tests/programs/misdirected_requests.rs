@@ -8,11 +8,11 @@ use tests::process::{ServerOptions, parse_listen_addr};
 const JSON: &str = "application/json";
 
 fn post(addr: SocketAddr, path: &str) -> (u16, String) {
-    let request = ureq::post(format!("http://{addr}{path}")).header("content-type", JSON);
-    let request = request.config().http_status_as_error(false).proxy(None).build();
-    let mut response = request.send("{}").unwrap();
-    let body = response.body_mut().read_to_string().unwrap();
-    (response.status().as_u16(), body)
+    let request = tests::http::client()
+        .post(format!("http://{addr}{path}"))
+        .header("content-type", JSON);
+    let response = request.body("{}").send().unwrap();
+    (response.status().as_u16(), response.text().unwrap())
 }
 
 #[test]

@@ -62,11 +62,11 @@ fn operations(document: &Value) -> Vec<(&str, &str, &Value)> {
 /// Returns the methods that a route serves, in lowercase. `HEAD` is left out, because `GET` implies it.
 fn served_methods(server: &Server, route: &str) -> Vec<String> {
     // No route supports `TRACE`, so nothing is executed and the response lists the allowed methods.
-    let agent = ureq::Agent::config_builder()
-        .http_status_as_error(false)
-        .build()
-        .new_agent();
-    let response = agent.trace(server.url(&route.replace(['{', '}'], ""))).call().unwrap();
+    let client = tests::http::client();
+    let response = client
+        .request(reqwest::Method::TRACE, server.url(&route.replace(['{', '}'], "")))
+        .send()
+        .unwrap();
     let allowed = response
         .headers()
         .get("allow")

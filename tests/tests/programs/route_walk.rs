@@ -336,28 +336,21 @@ fn with_a_query_token_only_ingestion_and_monitoring_are_open() {
 #[test]
 fn without_users_no_route_serves_another_site() {
     let server = single_node().start();
-    let agent = ureq::Agent::config_builder()
-        .http_status_as_error(false)
-        .build()
-        .new_agent();
+    let client = tests::http::client();
     for socket in sockets(&server) {
         for route in all_routes(&server, &socket, ROOT) {
             // In the second case, the page's own name resolves to the server.
             for (host, expected) in [("localhost", 403), ("page.example", 421)] {
-                let request = agent.post(format!("http://{}{}", socket.addr, path_of(&route)));
+                let request = client.post(format!("http://{}{}", socket.addr, path_of(&route)));
                 let request = request
                     .header("host", host)
                     .header("origin", "http://page.example")
                     .header("connection", "keep-alive")
                     .header("accept-language", "en");
-                let mut response = request.send_empty().unwrap();
-                let body = response.body_mut().read_to_string().unwrap();
-                assert_eq!(
-                    response.status(),
-                    expected,
-                    "{route} on {} as {host}: {body}",
-                    socket.name
-                );
+                let response = request.send().unwrap();
+                let status = response.status();
+                let body = response.text().unwrap();
+                assert_eq!(status, expected, "{route} on {} as {host}: {body}", socket.name);
             }
         }
     }

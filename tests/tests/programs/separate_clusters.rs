@@ -16,10 +16,10 @@ fn insert_and_select_nodes_warn_that_they_use_only_one() {
         assert!(addrs.iter().all(|addr| warning.contains(addr)), "{warning}");
         assert_eq!(node.metric("vt_unused_clusters"), Some(1.0));
         if matches!(binary, ServerBinary::Select) {
-            let request = ureq::get(node.url("/select/jaeger/api/services"))
-                .config()
-                .http_status_as_error(false);
-            let response = request.build().call().unwrap();
+            let response = tests::http::client()
+                .get(node.url("/select/jaeger/api/services"))
+                .send()
+                .unwrap();
             assert!(
                 response.headers()["x-query-warning"]
                     .to_str()

@@ -324,11 +324,11 @@ fn a_provider_with_a_wrong_issuer_or_certificate_is_not_trusted() {
 
 /// Sends a GET request. Returns the status, the redirect location and the cookies that the response sets.
 fn visit(server: &Server, path: &str, cookie: &str) -> (u16, String, Vec<String>) {
-    let config = ureq::Agent::config_builder()
-        .http_status_as_error(false)
-        .max_redirects(0);
-    let agent = config.timeout_global(Some(TEST_TIMEOUT)).build().new_agent();
-    let response = agent.get(server.url(path)).header("cookie", cookie).call().unwrap();
+    let client = tests::http::builder(None)
+        .redirect(reqwest::redirect::Policy::none())
+        .build()
+        .unwrap();
+    let response = client.get(server.url(path)).header("cookie", cookie).send().unwrap();
     let header_values = |name| {
         response
             .headers()

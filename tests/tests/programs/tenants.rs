@@ -166,12 +166,13 @@ fn unknown_or_conflicting_tenant_names_are_rejected() {
 fn a_rate_limited_tenant_gets_retry_after_and_others_are_unaffected() {
     let dir = tempfile::tempdir().unwrap();
     let server = start(&dir);
-    let agent = ureq::Agent::new_with_config(ureq::Agent::config_builder().http_status_as_error(false).build());
+    let client = tests::http::client();
     let send = |name: &str| {
-        let request = agent.post(server.url("/v1/traces")).header("X-Scope-OrgID", name);
+        let request = client.post(server.url("/v1/traces")).header("X-Scope-OrgID", name);
         let response = request
             .header("content-type", "application/json")
-            .send(spans(name, 50).to_string());
+            .body(spans(name, 50).to_string())
+            .send();
         let response = response.unwrap();
         let delay = response
             .headers()
@@ -211,12 +212,12 @@ fn insert_nodes_divide_a_cluster_limit_until_one_of_them_stops() {
     }
 
     // At the whole rate, a node pays off its spans in at most `SPANS` seconds. A longer delay shows a smaller share.
-    let agent = ureq::Agent::new_with_config(ureq::Agent::config_builder().http_status_as_error(false).build());
+    let client = tests::http::client();
     let retry_delay = |node: &Server| {
-        let request = agent
+        let request = client
             .post(node.url("/v1/traces"))
             .header("content-type", "application/json");
-        let response = request.send(spans("busy", 1).to_string()).unwrap();
+        let response = request.body(spans("busy", 1).to_string()).send().unwrap();
         assert_eq!(response.status().as_u16(), 429);
         response.headers()["retry-after"]
             .to_str()

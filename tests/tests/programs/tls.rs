@@ -4,8 +4,8 @@
 use axum::Router;
 use common_base::tls::{StorageNodeTlsConfig, TlsConfig, TrustedCertificates};
 use common_plan::contract::QueryError;
-use common_server::blocking_client::build_agent;
 use common_server::http::{ConnectionLimits, HttpApp, HttpListener, ServerLifecycle, serve};
+use common_server::http_client::{self, root_cause};
 use common_server::rpc::{NodeCredentials, StorageNodeClient, status, with_auth};
 use std::fs;
 use std::io::{Read, Write};
@@ -175,8 +175,9 @@ async fn the_clients_of_other_systems_accept_a_trusted_self_signed_certificate()
     for (trusted, expected) in [(&files, "403"), (&other, "UnknownIssuer")] {
         // Single sign-on, Alertmanager and remote write
         let certificates = TrustedCertificates::from_file(&trusted.certificate).unwrap();
-        let agent = build_agent(ureq::Agent::config_builder().proxy(None).build(), certificates);
-        let error = agent.get(&url).call().unwrap_err().to_string();
+        let client = http_client::builder(common_base::tls::client_config(Some(certificates)).unwrap());
+        let response = client.build().unwrap().get(&url).send().await;
+        let error = response.map_or_else(|error| root_cause(&error), |response| response.status().to_string());
         assert!(error.contains(expected), "{error}");
 
         let bucket_client = ServerOptions::default()
@@ -240,7 +241,7 @@ async fn clients_that_stay_idle_after_the_handshake_are_disconnected() {
     let config = server_config(&fixture.issue("server", CertificateValidity::Valid));
     let addr = start_with(&config, None, Duration::from_millis(10)).await;
     let client = fixture.client().client().unwrap().expect("TLS is enabled");
-    let mut stream = client.connect("localhost", addr.port()).await.unwrap();
+    let mut stream = client.connect_to_any("localhost", &[addr]).await.unwrap();
     let end = tokio::time::timeout(TEST_TIMEOUT, stream.read_u8()).await;
     assert!(end.expect("the connection stays open").is_err());
 }

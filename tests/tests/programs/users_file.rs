@@ -28,7 +28,11 @@ pub(crate) fn sign_in(server: &Server, name: &str) -> String {
 
 pub(crate) fn sign_in_with(server: &Server, name: &str, password: &str) -> String {
     let form = [("name", name), ("password", password)];
-    let response = ureq::post(server.url(SESSION_PATH)).send_form(form).unwrap();
+    let response = tests::http::client()
+        .post(server.url(SESSION_PATH))
+        .form(&form)
+        .send()
+        .unwrap();
     let set_cookie = response.headers()["set-cookie"].to_str().unwrap();
     set_cookie.split(';').next().unwrap().to_owned()
 }
@@ -36,8 +40,13 @@ pub(crate) fn sign_in_with(server: &Server, name: &str, password: &str) -> Strin
 pub(crate) fn sign_out(server: &Server, cookie: &str) {
     // A new cluster reports an error until it knows that all its nodes can record this.
     eventually(|| {
-        let request = ureq::delete(server.url(SESSION_PATH)).header("cookie", cookie);
-        request.call().map_err(|error| error.to_string())
+        let request = tests::http::client()
+            .delete(server.url(SESSION_PATH))
+            .header("cookie", cookie);
+        request
+            .send()
+            .and_then(|response| response.error_for_status())
+            .map_err(|error| error.to_string())
     });
 }
 

@@ -76,8 +76,11 @@ pub(crate) async fn login(
     drop(file.lock()?);
     // Later commands may run in another directory.
     let ca_file = arguments.provider_ca_file.as_deref().map(path::absolute).transpose()?;
-    let oauth_client = OAuthClient::discover(settings, ca_file)?;
-    let tokens = oauth_client.sign_in()?;
+    let signed_in = run_blocking(move || {
+        let oauth_client = OAuthClient::discover(settings, ca_file)?;
+        Ok((oauth_client.sign_in()?, oauth_client))
+    });
+    let (tokens, oauth_client) = signed_in.await?;
     let user = check_token(client, addr, &tokens.bearer_token).await?;
     if tokens.refresh_token.is_none() {
         warn("the identity provider issued no refresh token, so this login ends when its token expires");
@@ -91,6 +94,15 @@ pub(crate) async fn login(
         tokens,
     })?;
     Ok(LoginSummary { server, user })
+}
+
+/// Runs requests to the identity provider, whose client must not be used in an async task.
+async fn run_blocking<T: Send + 'static>(
+    requests: impl FnOnce() -> Result<T, LoginError> + Send + 'static,
+) -> Result<T, LoginError> {
+    tokio::task::spawn_blocking(requests)
+        .await
+        .map_err(std::io::Error::other)?
 }
 
 async fn fetch_options<'a>(
@@ -149,7 +161,7 @@ async fn check_token(client: &NodeHttpClient, addr: &str, token: &str) -> Result
 }
 
 /// Deletes the logins to `addrs`, and revokes their refresh tokens.
-pub(crate) fn logout(client: &NodeHttpClient, addrs: &[String]) -> Result<LogoutSummary, LoginError> {
+pub(crate) async fn logout(client: &NodeHttpClient, addrs: &[String]) -> Result<LogoutSummary, LoginError> {
     let mut signed_out_of = Vec::new();
     for addr in addrs {
         let server = client.server_url(addr)?;
@@ -158,9 +170,9 @@ pub(crate) fn logout(client: &NodeHttpClient, addrs: &[String]) -> Result<Logout
             continue;
         };
         if let Some(login) = file.remove()?
-            && let Some(refresh_token) = &login.tokens.refresh_token
+            && let Some(refresh_token) = login.tokens.refresh_token
         {
-            match login.client.revoke(refresh_token) {
+            match run_blocking(move || login.client.revoke(&refresh_token)).await {
                 Ok(true) => {}
                 Ok(false) => warn("the refresh token was deleted, but the identity provider cannot revoke it"),
                 Err(error) => warn(&format!("the refresh token was deleted, but not revoked: {error}")),

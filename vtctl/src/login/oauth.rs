@@ -4,8 +4,7 @@ use super::error::{LoginError, printable};
 use super::tokens::{self, LoginTokens};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use common_server::access::{DeviceLoginOption, ProviderDataError, TrustSettings};
-use common_server::forward_proxy::proxy_note;
+use common_server::access::{DeviceLoginOption, ProviderDataError, TrustSettings, send_to_provider};
 use ring::digest::{SHA256, digest};
 use ring::rand::{SecureRandom as _, SystemRandom};
 use serde::de::DeserializeOwned;
@@ -15,7 +14,6 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-const MAX_RESPONSE_BYTES: u64 = 1 << 20;
 
 const DEVICE_CODE_GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
 /// The default polling interval of RFC 8628, and also its increase after `slow_down`.
@@ -189,26 +187,16 @@ impl OAuthClient {
 /// Posts `form`, or sends a GET request if there is none. Returns the body of a successful response.
 fn send(trust: &TrustSettings, url: &str, form: Option<&[(&str, &str)]>) -> Result<String, LoginError> {
     let url = trust.parse_url(url)?;
-    let agent = trust.agent(&url, REQUEST_TIMEOUT)?;
+    let client = trust.client(&url, REQUEST_TIMEOUT)?;
     let unavailable = |cause: String| LoginError::Unavailable {
         url: url.to_string(),
-        cause: cause + &proxy_note(TrustSettings::proxy_for(&url)),
+        cause: cause + &TrustSettings::proxy_note(&url),
     };
-    let response = match form {
-        Some(form) => agent
-            .post(url.as_str())
-            .header("accept", "application/json")
-            .send_form(form.iter().copied()),
-        None => agent.get(url.as_str()).call(),
+    let request = match form {
+        Some(form) => client.post(url.clone()).header("accept", "application/json").form(form),
+        None => client.get(url.clone()),
     };
-    let mut response = response.map_err(|error| unavailable(error.to_string()))?;
-    let status = response.status().as_u16();
-    let body = response
-        .body_mut()
-        .with_config()
-        .limit(MAX_RESPONSE_BYTES)
-        .read_to_string();
-    let body = body.map_err(|error| unavailable(error.to_string()))?;
+    let (status, body) = send_to_provider(request).map_err(unavailable)?;
     match (status, serde_json::from_str::<ErrorResponse>(&body)) {
         (500.., _) | (429, Err(_)) => Err(unavailable(format!("status {status}"))),
         (_, Ok(rejection)) => Err(LoginError::Rejected {

@@ -53,8 +53,7 @@ impl LoginFile {
     pub(crate) async fn token(&self, rejected: Option<&str>) -> Result<String, LoginError> {
         let file = self.clone();
         let rejected = rejected.map(str::to_owned);
-        let task = tokio::task::spawn_blocking(move || file.read_or_renew(rejected.as_deref()));
-        task.await.map_err(io::Error::other)?
+        super::run_blocking(move || file.read_or_renew(rejected.as_deref())).await
     }
 
     fn read_or_renew(&self, rejected: Option<&str>) -> Result<String, LoginError> {

@@ -1,21 +1,20 @@
 //! The HTTP client for one URL of another deployment. It pools connections, and never follows a redirect, which could
 //! send the credentials elsewhere.
 
-use super::connector::RemoteConnector;
 use super::credentials::RemoteCredentials;
+use super::protocol::SILENCE_TIMEOUT;
 use axum::body::{Body, to_bytes};
-use axum::http::header::{AUTHORIZATION, USER_AGENT};
+use axum::http::header::AUTHORIZATION;
 use axum::http::request::Builder;
 use axum::http::{Method, Request};
 use axum::response::Response;
 use bytes::Bytes;
 use common_base::tls::ClientTls;
 use common_model::ids::TenantId;
+use common_server::http_client::{DirectClient, HttpClientError, root_cause, tls_failure};
 use common_server::tenancy::{ACCOUNT_HEADER, PROJECT_HEADER};
-use hyper_util::client::legacy::{self, Client};
-use hyper_util::rt::{TokioExecutor, TokioTimer};
-use std::error::Error;
-use std::io;
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 use url::Url;
 
@@ -29,11 +28,12 @@ const PING_INTERVAL: Duration = Duration::from_secs(5);
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 64 << 20;
 
-/// Cheap to clone. It has no timeouts, so callers must set their own.
+/// Cheap to clone. Requests have no timeout, so callers must set their own.
 #[derive(Clone)]
 pub(crate) struct RemoteClient {
-    http: Client<RemoteConnector, Body>,
-    url: String,
+    http: Arc<Mutex<DirectClient>>,
+    url: Url,
+    tls: Option<ClientTls>,
     credentials: RemoteCredentials,
 }
 
@@ -51,27 +51,22 @@ pub(crate) enum TransportError {
 
 impl RemoteClient {
     /// `tls` must be given for an HTTPS URL.
-    pub(crate) fn new(url: &Url, credentials: RemoteCredentials, tls: Option<ClientTls>) -> Self {
-        let http = Client::builder(TokioExecutor::new())
-            .timer(TokioTimer::new())
-            .pool_timer(TokioTimer::new())
-            .pool_idle_timeout(IDLE_TIMEOUT)
-            .http2_keep_alive_interval(PING_INTERVAL)
-            .http2_keep_alive_timeout(PING_INTERVAL)
-            .http2_keep_alive_while_idle(true)
-            .http2_initial_stream_window_size(STREAM_WINDOW_BYTES)
-            .http2_initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-            .build(RemoteConnector { tls });
-        Self {
-            http,
-            url: url.as_str().trim_end_matches('/').to_owned(),
+    pub(crate) fn new(
+        url: Url,
+        credentials: RemoteCredentials,
+        tls: Option<ClientTls>,
+    ) -> Result<Self, HttpClientError> {
+        Ok(Self {
+            http: Arc::new(Mutex::new(new_pool(&url, tls.as_ref())?)),
+            url,
+            tls,
             credentials,
-        }
+        })
     }
 
     /// Returns the base URL, which has no credentials and no trailing slash.
     pub(crate) fn url(&self) -> &str {
-        &self.url
+        self.url.as_str().trim_end_matches('/')
     }
 
     /// Starts a request for [`Self::send`] or [`Self::fetch`].
@@ -84,8 +79,7 @@ impl RemoteClient {
     pub(super) fn request_without_tenant(&self, method: Method, path_and_query: &str) -> Builder {
         let request = Request::builder()
             .method(method)
-            .uri(format!("{}{path_and_query}", self.url))
-            .header(USER_AGENT, concat!("vt/", env!("CARGO_PKG_VERSION")));
+            .uri(format!("{}{path_and_query}", self.url()));
         match self.credentials.authorization() {
             Some(authorization) => request.header(AUTHORIZATION, authorization),
             None => request,
@@ -94,10 +88,21 @@ impl RemoteClient {
 
     /// Returns the response, whatever its status, as soon as its headers have arrived.
     pub(crate) async fn send(&self, request: Builder, body: Bytes) -> Result<Response, TransportError> {
-        let request = request.body(Body::from(body));
+        let request = request.body(body);
         let request = request.map_err(|error| TransportError::Unreachable(error.to_string()))?;
-        let response = self.http.request(request).await?;
+        let http = self.current_pool();
+        let http = http.map_err(|error| TransportError::Tls(error.to_string()))?;
+        let response = http.send(request.try_into()?).await?;
         Ok(response.map(Body::new))
+    }
+
+    /// Replaces the connections after the certificates have been reloaded.
+    fn current_pool(&self) -> Result<DirectClient, HttpClientError> {
+        let mut http = self.http.lock();
+        if http.is_outdated() {
+            *http = new_pool(&self.url, self.tls.as_ref())?;
+        }
+        Ok(http.clone())
     }
 
     /// Like [`Self::send`], and reads a response body of at most `max_bytes`.
@@ -109,9 +114,23 @@ impl RemoteClient {
     ) -> Result<Response<Bytes>, TransportError> {
         let (head, body) = self.send(request, body).await?.into_parts();
         let body = to_bytes(body, max_bytes).await;
-        let body = body.map_err(|error| TransportError::Interrupted(error.to_string()))?;
+        let body = body.map_err(|error| TransportError::Interrupted(root_cause(&error)))?;
         Ok(Response::from_parts(head, body))
     }
+}
+
+fn new_pool(url: &Url, tls: Option<&ClientTls>) -> Result<DirectClient, HttpClientError> {
+    DirectClient::new(url, tls, |builder| {
+        builder
+            // Leaves time to try a second address before the member counts as silent.
+            .connect_timeout(SILENCE_TIMEOUT + Duration::from_secs(1))
+            .pool_idle_timeout(IDLE_TIMEOUT)
+            .http2_keep_alive_interval(PING_INTERVAL)
+            .http2_keep_alive_timeout(PING_INTERVAL)
+            .http2_keep_alive_while_idle(true)
+            .http2_initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .http2_initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+    })
 }
 
 impl TransportError {
@@ -123,17 +142,12 @@ impl TransportError {
     }
 }
 
-impl From<legacy::Error> for TransportError {
-    fn from(error: legacy::Error) -> Self {
-        let mut cause: &(dyn Error + 'static) = &error;
-        while let Some(source) = cause.source() {
-            cause = source;
-        }
-        let detail = cause.to_string();
-        match cause.downcast_ref::<io::Error>().map(io::Error::kind) {
-            _ if !error.is_connect() => Self::Interrupted(detail),
-            Some(io::ErrorKind::InvalidData) => Self::Tls(detail),
-            _ => Self::Unreachable(detail),
+impl From<reqwest::Error> for TransportError {
+    fn from(error: reqwest::Error) -> Self {
+        match tls_failure(&error) {
+            _ if !error.is_connect() => Self::Interrupted(root_cause(&error)),
+            Some(reason) => Self::Tls(reason),
+            None => Self::Unreachable(root_cause(&error)),
         }
     }
 }

@@ -12,7 +12,6 @@
 //! | `status` | Reports the health of all members |
 
 mod client;
-mod connector;
 mod credentials;
 mod endpoint;
 mod failure;

@@ -9,6 +9,7 @@ use bytes::BytesMut;
 use common_base::config::redact_secrets;
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream};
 use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowProjection};
+use common_server::http_client::root_cause;
 use common_server::rpc::result_frames::{ReceivedResultItem, ResultAssembler};
 use futures::{StreamExt as _, stream};
 use std::mem::discriminant;
@@ -40,7 +41,7 @@ impl FrameReader {
             }
             match self.health.wait_for(self.body.next(), self.deadline).await? {
                 Some(Ok(chunk)) => self.buffer.extend_from_slice(&chunk),
-                Some(Err(error)) => return Err(TransportError::Interrupted(error.to_string()).into()),
+                Some(Err(error)) => return Err(TransportError::Interrupted(root_cause(&error)).into()),
                 None => return Err(TransportError::Interrupted("no end frame".to_owned()).into()),
             }
         }

@@ -6,6 +6,7 @@ use crate::http_client::{HttpUrlError, parse_http_url};
 use common_base::tls::{CallerTlsConfig, TlsError};
 use common_model::ids::{IdError, TenantId};
 use common_model::time::TimeRange;
+use common_server::http_client::HttpClientError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
@@ -31,6 +32,8 @@ pub(crate) enum FederationConfigError {
     Tenant(#[from] IdError),
     #[error(transparent)]
     Tls(#[from] TlsError),
+    #[error(transparent)]
+    HttpClient(#[from] HttpClientError),
     #[error("{0}: {1}")]
     Within(String, Box<FederationConfigError>),
 }
@@ -131,5 +134,5 @@ pub(super) fn new_client(
         _ if tls.is_enabled() => return Err(FederationConfigError::Invalid("TLS settings need an https:// URL")),
         _ => None,
     };
-    Ok(RemoteClient::new(&url, credentials.clone(), tls))
+    Ok(RemoteClient::new(url, credentials.clone(), tls)?)
 }

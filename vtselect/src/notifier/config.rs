@@ -6,6 +6,7 @@ use crate::http_client::{HttpUrlError, parse_http_url};
 use clap::Args;
 use common_base::config::{ListenAddr, Period};
 use common_server::http::PathPrefix;
+use common_server::http_client::HttpClientError;
 use common_server::tenancy::TenantPattern;
 use regex::{Regex, RegexBuilder};
 use std::path::PathBuf;
@@ -100,6 +101,8 @@ impl AlertSettings {
 /// The reason why the notifier cannot start.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotifierConfigError {
+    #[error("--notifier.url: {0}")]
+    HttpClient(#[from] HttpClientError),
     #[error("--notifier.url: {0}")]
     Url(HttpUrlError),
     #[error("--notifier.externalUrl: {0}")]

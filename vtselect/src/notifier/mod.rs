@@ -21,6 +21,7 @@ mod tests;
 pub(crate) use config::{NotifierConfig, own_url};
 pub(crate) use preview::{AlertPreviewOpenApi, preview_router};
 
+use crate::http_client::HttpEndpoint;
 use active::ActiveAlerts;
 use alert::Alert;
 use common_model::ids::TenantId;
@@ -65,7 +66,13 @@ pub(crate) fn start(
     let (firing, _) = watch::channel(Vec::<Alert>::new());
     for url in urls {
         let delivery = AlertDelivery::new(&settings, interval);
-        tokio::spawn(sender::send_alerts(url, headers.clone(), delivery, firing.subscribe()));
+        let endpoint = HttpEndpoint::new(url, "--notifier.url", sender::REQUEST_TIMEOUT)?;
+        tokio::spawn(sender::send_alerts(
+            endpoint,
+            headers.clone(),
+            delivery,
+            firing.subscribe(),
+        ));
     }
     let (listed_tenants, tenant_updates) = watch::channel(BTreeSet::new());
     let patterns = config.notifier_tenants.clone();

@@ -7,33 +7,26 @@ use crate::http_client::{HttpEndpoint, PostOutcome, encode_bodies};
 use common_model::time::UnixNanos;
 use metrics::{counter, gauge};
 use serde_json::Value;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use url::Url;
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Posts the firing alerts whenever they are published. Each round sends all of them, so the next one is the retry.
 pub(super) async fn send_alerts(
-    url: Url,
+    endpoint: HttpEndpoint,
     headers: NotifierHeaders,
     mut delivery: AlertDelivery,
     mut updates: watch::Receiver<Vec<Alert>>,
 ) {
-    let endpoint = Arc::new(HttpEndpoint::new(url, "--notifier.url", REQUEST_TIMEOUT));
     tracing::info!(url = endpoint.redacted_url(), "notifications about anomalies enabled");
     let mut was_failing = false;
     while updates.changed().await.is_ok() {
         let firing = updates.borrow_and_update().to_vec();
         let alerts = delivery.prepare_request(&firing, UnixNanos::now());
-        let client = endpoint.clone();
-        let headers = headers.clone();
-        let sent = tokio::task::spawn_blocking(move || post(&client, &headers, &alerts));
-        let error = match sent.await {
-            Ok(PostOutcome::Accepted) => None,
-            Ok(PostOutcome::Retry(error, _) | PostOutcome::Rejected(error)) => Some(error),
-            Err(error) => Some(error.to_string()),
+        let error = match post(&endpoint, &headers, &alerts).await {
+            PostOutcome::Accepted => None,
+            PostOutcome::Retry(error, _) | PostOutcome::Rejected(error) => Some(error),
         };
         counter!("vt_notifier_requests_total").increment(1);
         match (was_failing, error.is_some()) {
@@ -52,22 +45,18 @@ pub(super) async fn send_alerts(
 }
 
 /// Returns `Accepted` only if all requests were accepted.
-fn post(endpoint: &HttpEndpoint, headers: &NotifierHeaders, alerts: &[Value]) -> PostOutcome {
+async fn post(endpoint: &HttpEndpoint, headers: &NotifierHeaders, alerts: &[Value]) -> PostOutcome {
     let headers = match headers.read() {
         Ok(headers) => headers,
         Err(error) => return PostOutcome::Retry(error.to_string(), Duration::ZERO),
     };
-    let headers: Vec<(&str, &str)> = headers
-        .iter()
-        .map(|(name, value)| (name.as_str(), value.as_str()))
-        .collect();
     let bodies = match encode_bodies(alerts, serde_json::to_vec::<[Value]>) {
         Ok(bodies) => bodies,
         Err(error) => return PostOutcome::Rejected(error.to_string()),
     };
     let mut outcome = PostOutcome::Accepted;
     for body in bodies {
-        match endpoint.post(&headers, &body) {
+        match endpoint.post(&headers, body.into()).await {
             PostOutcome::Accepted => {}
             // One invalid alert must not hold back those in later requests.
             rejected @ PostOutcome::Rejected(_) => outcome = rejected,

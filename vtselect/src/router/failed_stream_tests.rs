@@ -3,6 +3,7 @@
 use crate::SelectConfig;
 use crate::router::http_router;
 use axum::body::Body;
+use common_base::tls::client_config;
 use common_macros::boxed_async;
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::Span;
@@ -11,10 +12,9 @@ use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSou
 use common_plan::query::QueryPlan;
 use common_plan::schedule::QueryThreadPool;
 use common_server::http::{ConnectionLimits, HttpApp, PathPrefix, ServerLifecycle, serve};
+use common_server::http_client;
 use flate2::read::GzDecoder;
 use futures::{StreamExt as _, stream};
-use hyper_util::client::legacy::Client;
-use hyper_util::rt::TokioExecutor;
 use std::io::Read as _;
 use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock};
@@ -126,12 +126,11 @@ fn join_chunks(mut body: &[u8]) -> (Vec<u8>, bool) {
 }
 
 async fn get_http2(addr: SocketAddr, path: &str) -> ReceivedBody {
-    let mut builder = Client::builder(TokioExecutor::new());
+    let builder = http_client::builder(client_config(None).unwrap()).http2_prior_knowledge();
     // Flow control must hold rows back when the query fails.
-    builder.http2_only(true).http2_initial_stream_window_size(16 << 10);
-    let uri = format!("http://{addr}{path}").parse().unwrap();
-    let response = builder.build_http::<Body>().get(uri).await.unwrap();
-    let mut chunks = Body::new(response.into_body()).into_data_stream();
+    let client = builder.http2_initial_stream_window_size(16 << 10).build().unwrap();
+    let response = client.get(format!("http://{addr}{path}")).send().await.unwrap();
+    let mut chunks = Body::new(reqwest::Body::from(response)).into_data_stream();
     let mut received = ReceivedBody {
         text: String::new(),
         ends_regularly: true,

@@ -1,7 +1,6 @@
 //! Builds the clients for S3, GCS and Azure, with their credentials.
 
 mod http;
-mod proxies;
 mod responses;
 mod settings;
 #[cfg(test)]

@@ -97,10 +97,10 @@ impl ResolvedHost {
         let _ = timeout(wait, finished).await;
     }
 
-    pub(super) fn refresh_blocking(self: &Arc<Self>, limit: Duration) {
+    pub(super) fn refresh_blocking(self: &Arc<Self>) {
         let mut state = self.state.lock();
         let wait = self.start_lookup(&mut state);
-        self.waiting_threads.wait_for(&mut state, wait.min(limit));
+        self.waiting_threads.wait_for(&mut state, wait);
     }
 
     pub(super) async fn wait_until_moved(self: &Arc<Self>, former: &[SocketAddr]) {

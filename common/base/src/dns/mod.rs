@@ -42,21 +42,6 @@ pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     }
 }
 
-/// Like [`resolve`], but blocks, for at most `limit`.
-///
-/// # Errors
-/// Same as [`resolve`].
-pub fn resolve_blocking(host: &str, port: u16, limit: Duration) -> io::Result<Vec<SocketAddr>> {
-    match parse_ip(host) {
-        Some(ip) => Ok(vec![SocketAddr::new(ip, port)]),
-        None => {
-            let host = find_host(host);
-            host.refresh_blocking(limit);
-            host.addresses(port)
-        }
-    }
-}
-
 /// Starts a lookup of `host` unless it has addresses, so that they are at hand when the name server fails.
 pub fn prefetch(host: &str) {
     if let Some(host) = without_addresses(host) {
@@ -74,7 +59,7 @@ pub async fn wait_for_first_lookup(host: &str) {
 /// Like [`wait_for_first_lookup`], but blocks.
 pub fn block_for_first_lookup(host: &str) {
     if let Some(host) = without_addresses(host) {
-        host.refresh_blocking(Duration::MAX);
+        host.refresh_blocking();
     }
 }
 
@@ -84,14 +69,6 @@ pub async fn wait_until_moved(host: &str, former: &[SocketAddr]) {
         Some(_) => std::future::pending().await,
         None => find_host(host).wait_until_moved(former).await,
     }
-}
-
-/// Resolves `host` and connects to it.
-///
-/// # Errors
-/// Fails if [`resolve`] or [`connect_to_any`] does.
-pub async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
-    connect_to_any(&resolve(host, port).await?).await
 }
 
 /// Connects to the first of the addresses that accepts, and disables Nagle's algorithm.

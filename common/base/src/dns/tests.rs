@@ -37,7 +37,6 @@ async fn refresh_until(host: &Arc<ResolvedHost>, expected: &str) {
 async fn a_lookup_outlives_the_deadline_of_its_caller() {
     let (host, results) = scripted_host();
     assert!(timeout(Duration::from_millis(1), host.refresh()).await.is_err());
-    host.refresh_blocking(Duration::from_millis(1));
     assert_eq!(current(&host), "cannot resolve node: the name server does not respond");
 
     // Only one lookup gets a result, so all callers must share it.
@@ -71,7 +70,7 @@ async fn addresses_outlive_a_slow_or_failing_name_server_but_not_the_name() {
         }
     });
     while *lookups.lock() < 3 {
-        failing.refresh_blocking(Duration::MAX);
+        failing.refresh_blocking();
         assert_eq!(current(&failing), "127.0.0.1:7");
     }
 }

@@ -70,12 +70,27 @@ impl ClientTls {
             .iter()
             .flat_map(|pair| [pair.certificate.clone(), pair.key.clone()]);
         let paths = settings.ca_file.iter().cloned().chain(pair).collect();
-        let config = HotReloaded::watch("certificate for other nodes", paths, move || settings.read())?;
+        let name = server_name.clone();
+        let read = move || settings.read(name.clone());
+        let config = HotReloaded::watch("certificate for other nodes", paths, read)?;
         Ok(Self {
             config,
             server_name,
             resolved_names: Arc::default(),
         })
+    }
+
+    /// Returns the configuration, which is replaced whenever its files are reloaded.
+    pub fn config(&self) -> Arc<ClientConfig> {
+        self.config.load_full()
+    }
+
+    /// Returns the configured server name, unless it is an IP address.
+    pub fn dns_server_name(&self) -> Option<&str> {
+        match &self.server_name {
+            Some(ServerName::DnsName(name)) => Some(name.as_ref()),
+            _ => None,
+        }
     }
 
     /// Records that `host` resolved to these addresses. A node that is contacted at one of them may present a
@@ -90,19 +105,11 @@ impl ClientTls {
         names.extend(addrs.iter().map(|addr| (addr.ip(), name.clone())));
     }
 
-    /// Connects to `host`, whose certificate must be valid for that name unless another server name is configured. If
-    /// `host` is an address that was resolved from a host name, that name is accepted too.
+    /// Connects to `host` at one of `addrs`. Its certificate must be valid for that name unless another server name is
+    /// configured. If `host` is an address that was resolved from a host name, that name is accepted too.
     ///
     /// # Errors
     /// Fails if the host is unreachable or its certificate is invalid. The message says which.
-    pub async fn connect(&self, host: &str, port: u16) -> io::Result<TlsStream<TcpStream>> {
-        self.connect_to_any(host, &dns::resolve(host, port).await?).await
-    }
-
-    /// Like [`Self::connect`], for a host that has been resolved to `addrs`.
-    ///
-    /// # Errors
-    /// Same as [`Self::connect`].
     pub async fn connect_to_any(&self, host: &str, addrs: &[SocketAddr]) -> io::Result<TlsStream<TcpStream>> {
         if let Some(name) = &self.server_name {
             return self.connect_as(name.clone(), host, addrs).await;
@@ -136,28 +143,27 @@ impl ClientTls {
     ) -> io::Result<TlsStream<TcpStream>> {
         let stream = dns::connect_to_any(addrs).await?;
         let port = addrs.first().map_or(0, SocketAddr::port);
-        let config = Arc::clone(&self.config.load());
-        let connected = TlsConnector::from(config).connect(name, stream).await;
+        let connected = TlsConnector::from(self.config()).connect(name, stream).await;
         connected.map_err(|error| {
-            io::Error::new(
-                error.kind(),
-                format!("TLS to {host}:{port}: {}", describe_error(&error)),
-            )
+            let reason = describe_tls_error(&error).unwrap_or_else(|| error.to_string());
+            io::Error::new(error.kind(), format!("TLS to {host}:{port}: {reason}"))
         })
     }
 }
 
-/// Returns the rustls error message, or the usual cause if it is known.
-fn describe_error(error: &io::Error) -> String {
-    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>());
-    match cause {
-        Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => "the peer does not use TLS".to_owned(),
-        _ => error.to_string(),
+/// If `error` comes from rustls, returns its message, or the usual cause if it is known.
+pub fn describe_tls_error(error: &(dyn std::error::Error + 'static)) -> Option<String> {
+    if let Some(wrapper) = error.downcast_ref::<io::Error>() {
+        return describe_tls_error(wrapper.get_ref()?);
     }
+    Some(match error.downcast_ref::<Error>()? {
+        Error::InvalidMessage(InvalidMessage::InvalidContentType) => "the peer does not use TLS".to_owned(),
+        error => error.to_string(),
+    })
 }
 
 impl ClientTlsSettings {
-    fn read(&self) -> Result<ClientConfig, TlsError> {
+    fn read(&self, server_name: Option<ServerName<'static>>) -> Result<ClientConfig, TlsError> {
         let trusted = match &self.ca_file {
             _ if self.skip_verify => None,
             Some(path) => Some(TrustedCertificates::from_file(path)?),
@@ -166,7 +172,7 @@ impl ClientTlsSettings {
         if trusted.as_ref().is_some_and(TrustedCertificates::is_empty) {
             return Err(TlsError::NoSystemCas(self.ca_flag));
         }
-        let builder = client_builder(trusted)?;
+        let builder = client_builder(trusted, server_name)?;
         let mut config = match &self.identity {
             None => builder.with_no_client_auth(),
             Some(pair) => {

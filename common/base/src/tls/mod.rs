@@ -9,7 +9,7 @@ mod server;
 mod trust;
 mod versions;
 
-pub use client::ClientTls;
+pub use client::{ClientTls, describe_tls_error};
 pub use config::{CallerTlsConfig, InternalTlsConfig, OtlpGrpcTlsConfig, StorageNodeTlsConfig, TlsConfig};
 pub use error::TlsError;
 pub use server::{ServerTls, VerifiedClient};

@@ -100,20 +100,24 @@ impl TrustedCertificates {
     }
 }
 
-/// Returns the configuration of a client that has no certificate of its own. With `None`, it accepts any server.
+/// Returns the configuration of an HTTP client that has no certificate of its own. With `None`, it accepts any server.
 ///
 /// # Errors
 /// Fails if the crypto provider supports no TLS version.
 pub fn client_config(trusted: Option<TrustedCertificates>) -> Result<ClientConfig, TlsError> {
-    Ok(client_builder(trusted)?.with_no_client_auth())
+    let mut config = client_builder(trusted, None)?.with_no_client_auth();
+    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    Ok(config)
 }
 
 pub(super) fn client_builder(
     trusted: Option<TrustedCertificates>,
+    server_name: Option<ServerName<'static>>,
 ) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, TlsError> {
     let provider = crypto_provider(&[]);
     let verifier = ServerVerifier {
         trusted,
+        server_name,
         algorithms: provider.signature_verification_algorithms,
     };
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
@@ -124,6 +128,8 @@ pub(super) fn client_builder(
 struct ServerVerifier {
     /// `None` accepts any certificate, as long as the server has its private key.
     trusted: Option<TrustedCertificates>,
+    /// The name that the certificate must have instead of the one in the address.
+    server_name: Option<ServerName<'static>>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -142,7 +148,7 @@ impl ServerCertVerifier for ServerVerifier {
             let verdict =
                 verify_server_cert_signed_by_trust_anchor(&parsed, &trusted.roots, intermediates, now, algorithms);
             trusted.allow_self_signed(verdict, certificate)?;
-            verify_server_name(&parsed, name)?;
+            verify_server_name(&parsed, self.server_name.as_ref().unwrap_or(name))?;
         }
         Ok(ServerCertVerified::assertion())
     }

@@ -1,6 +1,7 @@
 //! Errors in the users file. No message contains a secret.
 
 use super::providers::ProviderDataError;
+use crate::http_client::HttpClientError;
 use crate::tenancy::TenantPatternError;
 use std::io;
 use std::path::PathBuf;
@@ -37,6 +38,8 @@ pub enum UsersFileError {
     EmptyFile { name: &'static str, path: PathBuf },
     #[error("ca_file {0:?} contains no PEM certificates")]
     NoCertificates(PathBuf),
+    #[error(transparent)]
+    HttpClient(#[from] HttpClientError),
     #[error("no [[grant]] refers to it, so none of its users would have access")]
     NoGrant,
     #[error("it is defined twice")]

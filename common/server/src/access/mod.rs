@@ -45,7 +45,7 @@ pub use login::{LoginError, LoginOptions, LogoutOutcome};
 pub use permissions::{AccessRequirement, Permission, RoutePermissions};
 pub use providers::{
     DeviceLoginOption, LoginRedirect, MCP_PATH, MCP_RESOURCE_PATHS, MCP_TEMPO_PATH, ProviderDataError, ProviderError,
-    RESOURCE_METADATA_PATH, ResourceMetadata, SsoLoginOutcome, TrustSettings, account_prompt_cookie,
+    RESOURCE_METADATA_PATH, ResourceMetadata, SsoLoginOutcome, TrustSettings, account_prompt_cookie, send_to_provider,
 };
 pub use query_token::{DefaultQueryToken, QueryTokenConfig, QueryTokenError};
 pub use revocations::RevocationStore;

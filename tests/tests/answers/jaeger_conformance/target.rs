@@ -26,7 +26,7 @@ pub struct JaegerTarget {
     /// The URL prefix of `/api/…`.
     base: String,
     write: WriteSpansFn,
-    agent: ureq::Agent,
+    client: reqwest::blocking::Client,
     /// Runs the gRPC calls.
     runtime: Runtime,
     channel: Channel,
@@ -91,14 +91,14 @@ impl JaegerTarget {
 
     /// Spans are sent to the OTLP receiver at the URL `insert`. `guard` keeps the processes alive.
     fn processes(insert: String, base: String, guard: Box<dyn Any>) -> Self {
-        let agent = agent();
+        let client = tests::http::client();
         let write = move |account: u32, otlp: &Value| {
             let _running = &guard;
-            let request = agent
+            let request = client
                 .post(format!("{insert}/insert/opentelemetry/v1/traces"))
                 .header("AccountID", account.to_string())
-                .content_type("application/json");
-            let reply = reply(request.send(otlp.to_string()).expect("an answer"));
+                .header("Content-Type", "application/json");
+            let reply = reply(request.body(otlp.to_string()).send().expect("an answer"));
             assert_eq!(reply.status, 200, "{reply:?}");
             assert!(!reply.body.contains("rejectedSpans"), "{reply:?}");
         };
@@ -115,7 +115,7 @@ impl JaegerTarget {
         Self {
             base,
             write,
-            agent: agent(),
+            client: tests::http::client(),
             runtime,
             channel,
         }
@@ -128,10 +128,10 @@ impl JaegerTarget {
     /// Sends a `GET` request. `path` starts with `/api` and is already encoded.
     pub fn get(&self, account: u32, path: &str) -> JaegerReply {
         let request = self
-            .agent
+            .client
             .get(format!("{}{path}", self.base))
             .header("AccountID", account.to_string());
-        reply(request.call().unwrap_or_else(|e| panic!("{path}: {e}")))
+        reply(request.send().unwrap_or_else(|e| panic!("{path}: {e}")))
     }
 
     /// Sends a `GET` request, and URL-encodes the parameters.
@@ -141,22 +141,22 @@ impl JaegerTarget {
         path: &str,
         params: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> JaegerReply {
-        let mut request = self
-            .agent
-            .get(format!("{}{path}", self.base))
-            .header("AccountID", account.to_string());
-        for (name, value) in params {
-            request = request.query(name, value);
-        }
-        reply(request.call().unwrap_or_else(|e| panic!("{path}: {e}")))
+        let url = tests::http::with_query(&format!("{}{path}", self.base), params);
+        let request = self.client.get(url).header("AccountID", account.to_string());
+        reply(request.send().unwrap_or_else(|e| panic!("{path}: {e}")))
     }
 
     pub fn post(&self, path: &str, body: &str) -> JaegerReply {
         let request = self
-            .agent
+            .client
             .post(format!("{}{path}", self.base))
-            .content_type("application/json");
-        reply(request.send(body).unwrap_or_else(|e| panic!("{path}: {e}")))
+            .header("Content-Type", "application/json");
+        reply(
+            request
+                .body(body.to_owned())
+                .send()
+                .unwrap_or_else(|e| panic!("{path}: {e}")),
+        )
     }
 
     /// Makes a gRPC call and returns all response messages.
@@ -185,24 +185,16 @@ impl JaegerTarget {
     }
 }
 
-fn agent() -> ureq::Agent {
-    ureq::Agent::config_builder().http_status_as_error(false).build().into()
-}
-
-fn reply(mut response: ureq::http::Response<ureq::Body>) -> JaegerReply {
+fn reply(response: reqwest::blocking::Response) -> JaegerReply {
     let content_type = response.headers().get("content-type");
     let content_type = content_type
         .and_then(|value| value.to_str().ok())
         .unwrap_or_default()
         .to_owned();
-    let body = response
-        .body_mut()
-        .with_config()
-        .limit(1 << 30)
-        .read_to_string()
-        .expect("a body of text");
+    let status = response.status().as_u16();
+    let body = response.text().expect("a body of text");
     JaegerReply {
-        status: response.status().as_u16(),
+        status,
         content_type,
         body,
     }

@@ -381,19 +381,15 @@ pub fn tail_sends_new_spans(target: &LogsqlTarget) {
         })
     };
     target.write(account, &request("tailed", span(1, now - SECOND)));
-    let mut response = target
-        .agent()
-        .get(target.url("tail"))
+    let url = target.url("tail?query=*%7Cfields+_time,name&refresh_interval=50ms&offset=0s");
+    let response = target
+        .client()
+        .get(url)
         .header("AccountID", account.to_string())
-        .query_pairs([
-            ("query", "* | fields _time, name"),
-            ("refresh_interval", "50ms"),
-            ("offset", "0s"),
-        ])
-        .call()
+        .send()
         .expect("a response");
     assert_eq!(response.status().as_u16(), 200);
-    let mut lines = BufReader::new(response.body_mut().as_reader()).lines();
+    let mut lines = BufReader::new(response).lines();
     let mut next = || lines.next().expect("a line").expect("text");
     assert!(next().ends_with(r#""name":"span-1"}"#));
     target.write(account, &request("tailed", span(2, now)));

@@ -111,10 +111,10 @@ pub fn tenants_see_only_their_own_spans(target: &LogsqlTarget) {
         ("{\"n\":\"2\"}\n".into(), "{\"n\":\"0\"}\n".into())
     );
     let rejected = target
-        .agent()
+        .client()
         .get(target.url("query?query=*"))
         .header("AccountID", "shop")
-        .call()
+        .send()
         .expect("a response");
     assert_eq!(rejected.status().as_u16(), 400);
 }

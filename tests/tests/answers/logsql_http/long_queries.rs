@@ -96,9 +96,9 @@ impl EndlessQueryServer {
     }
 
     fn get(&self, path: &str) -> LogsqlReply {
-        let agent: ureq::Agent = ureq::Agent::config_builder().http_status_as_error(false).build().into();
+        let client = tests::http::client();
         let url = format!("http://{}/select/logsql/{path}", self.address);
-        reply(agent.get(url).call().expect("a response"))
+        reply(client.get(url).send().expect("a response"))
     }
 
     fn next_event(&mut self) -> QueryLifecycleEvent {

@@ -12,6 +12,7 @@ use serde_json::Value;
 use std::any::Any;
 use std::sync::Arc;
 use tests::cluster::{Cluster, ClusterLayout};
+use tests::http::with_query;
 use tests::process::Server;
 use tokio::runtime::Runtime;
 use vtselect::SelectConfig;
@@ -26,7 +27,7 @@ pub struct LogsqlTarget {
     /// The base URL of a second server over the same store, with a small per-query memory budget.
     low_memory_base: String,
     store: Box<dyn TargetBackend>,
-    agent: ureq::Agent,
+    client: reqwest::blocking::Client,
 }
 
 /// The write side of the system under test.
@@ -74,8 +75,11 @@ struct ClusterBackend {
 impl TargetBackend for ClusterBackend {
     fn write(&self, account: u32, otlp: Bytes) {
         let url = self.cluster.insert[0].url("/insert/opentelemetry/v1/traces");
-        let request = agent().post(url).header("AccountID", account.to_string());
-        let response = request.content_type("application/x-protobuf").send(&otlp[..]);
+        let request = tests::http::client().post(url).header("AccountID", account.to_string());
+        let response = request
+            .header("Content-Type", "application/x-protobuf")
+            .body(otlp)
+            .send();
         assert_eq!(response.expect("a response").status(), 200);
     }
 
@@ -85,10 +89,6 @@ impl TargetBackend for ClusterBackend {
             assert_eq!(status, 200, "{body}");
         }
     }
-}
-
-fn agent() -> ureq::Agent {
-    ureq::Agent::config_builder().http_status_as_error(false).build().into()
 }
 
 /// An HTTP response.
@@ -155,7 +155,7 @@ impl LogsqlTarget {
                 runtime,
                 _keep: keep,
             }),
-            agent: agent(),
+            client: tests::http::client(),
         }
     }
 
@@ -172,7 +172,7 @@ impl LogsqlTarget {
                 cluster,
                 _low_memory_select: small,
             }),
-            agent: agent(),
+            client: tests::http::client(),
         }
     }
 
@@ -196,8 +196,8 @@ impl LogsqlTarget {
         format!("{}/{path}", self.base)
     }
 
-    pub fn agent(&self) -> &ureq::Agent {
-        &self.agent
+    pub fn client(&self) -> &reqwest::blocking::Client {
+        &self.client
     }
 
     /// Sends a `GET` request, and URL-encodes the parameters.
@@ -206,23 +206,28 @@ impl LogsqlTarget {
     }
 
     pub fn get_as(&self, account: u32, path: &str, params: &[(&str, &str)]) -> LogsqlReply {
-        let request = self.agent.get(self.url(path)).header("AccountID", account.to_string());
-        let request = request.query_pairs(params.iter().copied());
-        reply(request.call().unwrap_or_else(|e| panic!("{path}: {e}")))
+        let request = self.client.get(with_query(&self.url(path), params.iter().copied()));
+        let request = request.header("AccountID", account.to_string());
+        reply(request.send().unwrap_or_else(|e| panic!("{path}: {e}")))
     }
 
     /// Like [`Self::get_as`], but with a small memory budget for the query.
     pub fn get_with_small_budget(&self, account: u32, path: &str, params: &[(&str, &str)]) -> LogsqlReply {
-        let request = self.agent.get(format!("{}/{path}", self.low_memory_base));
-        let request = request.header("AccountID", account.to_string());
-        let request = request.query_pairs(params.iter().copied());
-        reply(request.call().unwrap_or_else(|e| panic!("{path}: {e}")))
+        let url = with_query(&format!("{}/{path}", self.low_memory_base), params.iter().copied());
+        let request = self.client.get(url).header("AccountID", account.to_string());
+        reply(request.send().unwrap_or_else(|e| panic!("{path}: {e}")))
     }
 
     /// Sends a `POST` request, with the parameters encoded into the URL.
     pub fn post(&self, path: &str, params: &[(&str, &str)], content_type: &str, body: &str) -> LogsqlReply {
-        let request = self.agent.post(self.url(path)).query_pairs(params.iter().copied());
-        reply(request.content_type(content_type).send(body).expect("a response"))
+        let request = self.client.post(with_query(&self.url(path), params.iter().copied()));
+        reply(
+            request
+                .header("Content-Type", content_type)
+                .body(body.to_owned())
+                .send()
+                .expect("a response"),
+        )
     }
 
     /// Runs a query without a time range and returns its lines, sorted.
@@ -235,12 +240,12 @@ impl LogsqlTarget {
     }
 }
 
-pub fn reply(mut response: ureq::http::Response<ureq::Body>) -> LogsqlReply {
+pub fn reply(response: reqwest::blocking::Response) -> LogsqlReply {
     let content_type = response.headers().get("content-type");
     let content_type = content_type.and_then(|value| value.to_str().ok()).unwrap_or_default();
     let content_type = content_type.to_owned();
     let status = response.status().as_u16();
-    let body = response.body_mut().read_to_string().expect("a body");
+    let body = response.text().expect("a body");
     LogsqlReply {
         status,
         content_type,

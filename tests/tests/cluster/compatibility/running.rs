@@ -52,14 +52,13 @@ fn start(release: &Path, topology: Topology, bin_dir: Option<PathBuf>) -> Deploy
 /// them itself.
 fn routes(node: &Server) -> InterfaceItems {
     let parameter = Regex::new(r"\{(\*?)[^}]*\}").unwrap();
-    let config = ureq::Agent::config_builder().http_status_as_error(false);
-    let agent = config.build().new_agent();
+    let client = tests::http::client();
     let mut items = InterfaceItems::new();
     for socket in sockets(node) {
         for route in socket.routes.iter().filter(|route| !route.contains("__private__")) {
             // No route supports `TRACE`, so nothing is executed and the response lists the allowed methods.
             let url = format!("http://{}{}", socket.addr, parameter.replace_all(route, "1"));
-            let response = agent.trace(&url).call().expect("a response");
+            let response = client.request(reqwest::Method::TRACE, &url).send().expect("a response");
             let allowed = response.headers().get("allow").and_then(|value| value.to_str().ok());
             // The names of path parameters are not part of the public interface.
             let path = parameter.replace_all(route, "{$1}");

@@ -7,7 +7,7 @@ mod omitted_members;
 use common_model::span::Span;
 use std::path::Path;
 use tests::contract_suite::encode;
-use tests::process::{Client, Server, ServerBinary, ServerOptions, TEST_TIMEOUT};
+use tests::process::{Client, Server, ServerBinary, ServerOptions};
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -31,8 +31,7 @@ fn send(client: &Client, spans: &[Span]) {
 
 /// Returns the values of a header in the response to a request that must succeed.
 fn response_header(client: &Client, path: &str, name: &str) -> String {
-    let request = ureq::get(client.url(path)).config().timeout_global(Some(TEST_TIMEOUT));
-    let response = request.build().call().unwrap_or_else(|error| panic!("{path}: {error}"));
+    let response = tests::http::get_ok(&client.url(path)).unwrap_or_else(|error| panic!("{path}: {error}"));
     let values = response.headers().get_all(name).into_iter();
     let values = Vec::from_iter(values.map(|value| value.to_str().unwrap().to_owned()));
     values.join(", ")

@@ -19,7 +19,7 @@ const STORED_SPANS: &str = "spans.pb";
 /// Returns all spans of the default tenant as OTLP protobuf.
 fn stored_spans(server: &Server) -> Vec<u8> {
     let url = server.url("/select/export?start=2000-01-01T00:00:00Z&end=2200-01-01T00:00:00Z");
-    ureq::get(url).call().unwrap().body_mut().read_to_vec().unwrap()
+    tests::http::get_ok(&url).unwrap().bytes().unwrap().into()
 }
 
 fn decode_sorted(protobuf: &[u8]) -> Vec<Span> {

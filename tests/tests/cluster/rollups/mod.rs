@@ -188,7 +188,7 @@ fn reads_bucket(server: &Server, query: &TestQuery, method: ReadMethod) -> bool 
     let path = query
         .path_for_all_time(method)
         .replace("logsql/query", "logsql/stats_query");
-    let response = ureq::get(server.url(&path)).call().unwrap();
+    let response = tests::http::get_ok(&server.url(&path)).unwrap();
     response.headers().contains_key("x-bucket-requests")
 }
 

@@ -55,7 +55,7 @@ impl S3 {
 
 /// Returns the number of bucket requests and their price from the response headers, if present.
 fn query_cost(select: &Client, path: &str) -> Result<Option<(f64, f64)>, String> {
-    let response = ureq::get(select.url(path)).call().map_err(|error| error.to_string())?;
+    let response = tests::http::get_ok(&select.url(path)).map_err(|error| error.to_string())?;
     let number = |name: &str| response.headers().get(name)?.to_str().ok()?.parse::<f64>().ok();
     Ok(number("x-bucket-requests").zip(number("x-bucket-price")))
 }

@@ -118,7 +118,7 @@ fn a_downsampled_partition_keeps_its_weights() {
     assert!(expected.len() > 100 && expected.iter().all(|span| span.weight() == 4));
     // Weights do not apply within a trace, so its usage is no estimate.
     let transcript = source.url(&format!("/select/ui/conversation?trace_id={}", expected[0].trace_id));
-    let response = ureq::get(transcript).call().unwrap();
+    let response = tests::http::get_ok(&transcript).unwrap();
     assert!(!response.headers().contains_key("x-estimated-response"));
     let totals = |server: &Server| server.get_json("/select/logsql/query?query=*%7Cstats+count()+n,sum(duration)+d");
     assert_eq!(totals(&source)["n"], (4 * expected.len()).to_string());

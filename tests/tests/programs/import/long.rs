@@ -65,14 +65,18 @@ impl JaegerProcess {
     fn store(&self, spans: &[Span]) -> String {
         let body = Value::from_iter(spans.iter().map(to_zipkin)).to_string();
         wait_for(|| {
-            ureq::post(&self.zipkin_url)
-                .content_type("application/json")
-                .send(&body)
+            tests::http::client()
+                .post(&self.zipkin_url)
+                .header("Content-Type", "application/json")
+                .body(body.clone())
+                .send()
+                .ok()?
+                .error_for_status()
                 .ok()
         });
         let search = format!("{}/api/traces?service=shop&limit=100000&start=1", self.query_url);
         wait_for(|| {
-            let download = ureq::get(&search).call().ok()?.body_mut().read_to_string().ok()?;
+            let download = tests::http::get_ok(&search).ok()?.text().ok()?;
             (download.matches("operationName").count() == spans.len()).then_some(download)
         })
     }

@@ -58,8 +58,8 @@ fn send(client: &Client, spans: &[Span]) {
 /// Returns all spans of the default tenant, without merging duplicates.
 fn stored_spans(server: &Server) -> Vec<Span> {
     let url = server.url("/select/export?start=2000-01-01T00:00:00Z&end=2200-01-01T00:00:00Z");
-    let mut response = ureq::get(url).call().unwrap();
-    decode::spans(&response.body_mut().read_to_vec().unwrap()).unwrap()
+    let response = tests::http::get_ok(&url).unwrap();
+    decode::spans(&response.bytes().unwrap()).unwrap()
 }
 
 /// Returns the first moment of the day before yesterday.

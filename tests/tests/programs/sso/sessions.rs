@@ -95,15 +95,22 @@ impl SsoServer {
 
     fn login_with_password(&self) -> String {
         let form = [("name", "local"), ("password", "secret")];
-        let response = ureq::post(self.server.url(SESSION_PATH)).send_form(form).unwrap();
+        let response = tests::http::client()
+            .post(self.server.url(SESSION_PATH))
+            .form(&form)
+            .send()
+            .unwrap();
         response.headers()["set-cookie"].to_str().unwrap().to_owned()
     }
 
     /// Returns the cookies that the response sets.
     pub(super) fn logout(&self, cookie: &str) -> Vec<String> {
-        let response = ureq::delete(self.server.url(SESSION_PATH))
+        let response = tests::http::client()
+            .delete(self.server.url(SESSION_PATH))
             .header("cookie", cookie)
-            .call()
+            .send()
+            .unwrap()
+            .error_for_status()
             .unwrap();
         let cookies = response.headers().get_all("set-cookie").iter();
         cookies.map(|value| value.to_str().unwrap().to_owned()).collect()

@@ -2,15 +2,17 @@
 
 use super::oracle::{FoundSpan, FoundTraces};
 use common_model::span::weight::WEIGHT_KEY;
+use common_server::http_client::root_cause;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use prost::Message as _;
+use reqwest::blocking::{RequestBuilder, Response};
 use serde_json::Value;
-use tests::process::{Server, TEST_TIMEOUT};
-use ureq::http::Response;
+use tests::http::{self, with_query};
+use tests::process::Server;
 
 /// A client of one process, for one tenant.
 pub struct ApiClient {
-    agent: ureq::Agent,
+    client: reqwest::blocking::Client,
     base_url: String,
     tenant: u32,
     admin_authorization: Option<String>,
@@ -23,14 +25,14 @@ struct CompleteResponse {
 }
 
 impl CompleteResponse {
-    fn read(response: Result<Response<ureq::Body>, ureq::Error>) -> Result<Self, String> {
-        let mut response = response.map_err(|error| error.to_string())?;
+    fn read(response: reqwest::Result<Response>) -> Result<Self, String> {
+        let response = response.map_err(|error| root_cause(&error))?;
         if response.headers().contains_key("x-partial-response") {
             return Err("the response is marked as partial".to_owned());
         }
         Ok(Self {
             status: response.status().as_u16(),
-            body: response.body_mut().read_to_vec().map_err(|error| error.to_string())?,
+            body: response.bytes().map_err(|error| root_cause(&error))?.into(),
         })
     }
 
@@ -60,11 +62,8 @@ impl ApiClient {
     }
 
     pub fn for_tenant(server: &Server, tenant: u32) -> Self {
-        let config = ureq::Agent::config_builder()
-            .http_status_as_error(false)
-            .timeout_global(Some(TEST_TIMEOUT));
         Self {
-            agent: config.build().new_agent(),
+            client: http::client(),
             base_url: server.url(""),
             tenant,
             admin_authorization: None,
@@ -78,13 +77,13 @@ impl ApiClient {
     }
 
     fn get(&self, path: &str, parameters: &[(&str, &str)]) -> Result<CompleteResponse, String> {
-        let request = self.agent.get(format!("{}{path}", self.base_url));
-        let request = request.header("AccountID", self.tenant.to_string());
-        CompleteResponse::read(request.query_pairs(parameters.iter().copied()).call())
+        let url = with_query(&format!("{}{path}", self.base_url), parameters.iter().copied());
+        let request = self.client.get(url).header("AccountID", self.tenant.to_string());
+        CompleteResponse::read(request.send())
     }
 
-    fn post(&self, path: &str) -> ureq::RequestBuilder<ureq::typestate::WithBody> {
-        let mut request = self.agent.post(format!("{}{path}", self.base_url));
+    fn post(&self, path: &str) -> RequestBuilder {
+        let mut request = self.client.post(format!("{}{path}", self.base_url));
         if let Some(authorization) = &self.admin_authorization {
             request = request.header("Authorization", authorization);
         }
@@ -96,20 +95,25 @@ impl ApiClient {
     }
 
     pub fn post_json(&self, path: &str, body: &Value) -> Result<(), String> {
-        let response = self.post(path).content_type("application/json").send(body.to_string());
+        let response = self
+            .post(path)
+            .header("Content-Type", "application/json")
+            .body(body.to_string())
+            .send();
         CompleteResponse::read(response)?.into_body().map(drop)
     }
 
     pub fn post_form(&self, path: &str, form: &[(&str, &str)]) -> Result<Value, String> {
-        CompleteResponse::read(self.post(path).send_form(form.iter().copied()))?.into_json()
+        CompleteResponse::read(self.post(path).form(form).send())?.into_json()
     }
 
     /// Sends an OTLP request once, and returns the number of rejected spans.
     pub fn export(&self, request: &[u8]) -> Result<usize, String> {
         let response = self
             .post("/v1/traces")
-            .content_type("application/x-protobuf")
-            .send(request);
+            .header("Content-Type", "application/x-protobuf")
+            .body(request.to_vec())
+            .send();
         let body = CompleteResponse::read(response)?.into_body()?;
         let response = ExportTraceServiceResponse::decode(body.as_slice()).expect("an OTLP response");
         Ok(response

@@ -2,14 +2,10 @@
 
 use crate::import::ImportArguments;
 use crate::import::session::print;
-use crate::requests::format_error_chain;
-use common_base::dns;
-use common_base::tls::{TlsError, TrustedCertificates, client_config};
-use common_server::forward_proxy::{ForwardProxy, ProxyRules, proxy_note};
-use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use common_base::tls::{TlsError, TrustedCertificates};
+use common_server::http_client::{HttpClientError, external_builder, proxy_note, root_cause};
 use reqwest::header::{ACCEPT, HeaderMap, HeaderName, HeaderValue};
-use reqwest::redirect::Policy;
-use reqwest::{Client, Proxy, Url};
+use reqwest::{Client, Url};
 use serde::de::DeserializeOwned;
 use std::cell::Cell;
 use std::fmt::Display;
@@ -33,20 +29,16 @@ pub(crate) enum SourceError {
     Tls(#[from] TlsError),
     #[error("--sourceHeader must have the form 'Name: value'")]
     InvalidHeader,
-    #[error("cannot set up the HTTP client: {}", format_error_chain(.0))]
-    Setup(reqwest::Error),
-    #[error("{url}: {}{}", format_error_chain(error), describe_proxy(url))]
+    #[error(transparent)]
+    Setup(#[from] HttpClientError),
+    #[error("{url}: {}{}", root_cause(error), proxy_note(url))]
     Transport { url: String, error: reqwest::Error },
-    #[error("{url}: status {status}: {message}{}{}", describe_proxy(url), advice(*status))]
+    #[error("{url}: status {status}: {message}{}{}", proxy_note(url), advice(*status))]
     Status { url: String, status: u16, message: String },
     #[error("{url}: the response is larger than --maxRecordSize")]
     TooLarge { url: String },
     #[error("{url}: unexpected response: {reason}")]
     InvalidResponse { url: String, reason: String },
-}
-
-fn describe_proxy(url: &str) -> String {
-    proxy_note(ProxyRules::from_environment().proxy_for(url))
 }
 
 fn advice(status: u16) -> &'static str {
@@ -88,40 +80,15 @@ pub(super) struct SourceClient {
     has_connected: Cell<bool>,
 }
 
-struct SharedResolver;
-
-impl Resolve for SharedResolver {
-    fn resolve(&self, name: Name) -> Resolving {
-        // The client replaces port 0 with the port of the URL.
-        Box::pin(async move { Ok(Box::new(dns::resolve(name.as_str(), 0).await?.into_iter()) as Addrs) })
-    }
-}
-
 impl SourceClient {
     pub(super) fn new(url: &Url, arguments: &ImportArguments) -> Result<Self, SourceError> {
-        let mut builder = Client::builder()
+        let trusted = arguments.source_ca_file.as_deref().map(TrustedCertificates::from_file);
+        let builder = external_builder(url, trusted.transpose()?)?
             .default_headers(parse_headers(&arguments.source_headers)?)
-            .redirect(Policy::none())
-            .dns_resolver(SharedResolver)
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(REQUEST_TIMEOUT);
-        let proxy = ProxyRules::from_environment().proxy_for(url.as_str());
-        builder = match proxy {
-            Some(proxy) => builder.proxy(Proxy::all(proxy.secret_url()).map_err(SourceError::Setup)?),
-            None => builder.no_proxy(),
-        };
-        let trusted = match &arguments.source_ca_file {
-            Some(path) => TrustedCertificates::from_file(path)?,
-            None if url.scheme() == "https" || proxy.is_some_and(ForwardProxy::uses_tls) => {
-                TrustedCertificates::from_system()
-            }
-            None => TrustedCertificates::default(),
-        };
-        let mut tls = client_config(Some(trusted))?;
-        tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        builder = builder.tls_backend_preconfigured(tls);
         Ok(Self {
-            http: builder.build().map_err(SourceError::Setup)?,
+            http: builder.build().map_err(HttpClientError::from)?,
             url: url.clone(),
             max_response_bytes: arguments.max_record_size.as_usize(),
             has_connected: Cell::new(false),

@@ -3,6 +3,7 @@
 use super::rules::RemoteWriteRulesError;
 use crate::http_client::HttpUrlError;
 use crate::prometheus::error::PromApiError;
+use common_server::http_client::HttpClientError;
 use std::io;
 use std::num::ParseIntError;
 use std::path::PathBuf;
@@ -12,6 +13,8 @@ use std::path::PathBuf;
 pub(super) enum RemoteWriteError {
     #[error("--remoteWrite.url: {0}")]
     InvalidUrl(#[from] HttpUrlError),
+    #[error("--remoteWrite.url: {0}")]
+    HttpClient(#[from] HttpClientError),
     #[error("--remoteWrite.config: {}: {error}", .path.display())]
     RulesFile {
         path: PathBuf,

@@ -4,6 +4,7 @@ use super::error::RemoteWriteError;
 use super::queue::RemoteWriteQueue;
 use super::rules::RemoteWriteRules;
 use crate::http_client::{HttpEndpoint, PostOutcome, parse_http_url};
+use bytes::Bytes;
 use common_base::backoff::Backoff;
 use common_base::reload::HotReloaded;
 use metrics::counter;
@@ -34,7 +35,7 @@ impl RemoteWriteSender {
         queue: Arc<RemoteWriteQueue>,
     ) -> Result<Self, RemoteWriteError> {
         Ok(Self {
-            endpoint: HttpEndpoint::new(parse_http_url(url)?, "--remoteWrite.url", REQUEST_TIMEOUT),
+            endpoint: HttpEndpoint::new(parse_http_url(url)?, "--remoteWrite.url", REQUEST_TIMEOUT)?,
             rules: rules.into(),
             queue,
         })
@@ -42,9 +43,8 @@ impl RemoteWriteSender {
 
     /// Sends requests until the process exits.
     pub(super) async fn run(self) {
-        let sender = Arc::new(self);
         loop {
-            if let Err(error) = sender.send_oldest().await {
+            if let Err(error) = self.send_oldest().await {
                 tracing::error!(%error, "cannot read the remote write queue");
                 tokio::time::sleep(MAX_BACKOFF).await;
             }
@@ -52,16 +52,12 @@ impl RemoteWriteSender {
     }
 
     /// Sends the oldest request, and retries until it is accepted, rejected or no longer queued.
-    async fn send_oldest(self: &Arc<Self>) -> std::io::Result<()> {
+    async fn send_oldest(&self) -> std::io::Result<()> {
         let (name, request) = self.queue.peek_oldest().await?;
-        let request = Arc::new(request);
+        let request = Bytes::from(request);
         let mut backoff = Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF);
         while self.queue.contains(&name) {
-            let sender = self.clone();
-            let body = request.clone();
-            let sent = tokio::task::spawn_blocking(move || sender.send(&body)).await;
-            let outcome = sent.unwrap_or_else(|error| PostOutcome::Retry(error.to_string(), MAX_BACKOFF));
-            match outcome {
+            match self.send(request.clone()).await {
                 PostOutcome::Accepted => {
                     counter!("vt_remote_write_requests_total", "outcome" => "taken").increment(1);
                     return self.queue.remove(&name);
@@ -85,19 +81,14 @@ impl RemoteWriteSender {
     }
 
     /// Sends a request once.
-    pub(super) fn send(&self, body: &[u8]) -> PostOutcome {
-        let rules = self.rules.load();
-        let mut headers = vec![
+    pub(super) async fn send(&self, body: Bytes) -> PostOutcome {
+        let fixed = [
             ("Content-Type", "application/x-protobuf"),
             ("Content-Encoding", "snappy"),
             ("X-Prometheus-Remote-Write-Version", "0.1.0"),
         ];
-        headers.extend(
-            rules
-                .headers
-                .iter()
-                .map(|(name, value)| (name.as_str(), value.as_str())),
-        );
-        self.endpoint.post(&headers, body)
+        let mut headers = Vec::from(fixed.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        headers.extend(self.rules.load().headers.clone());
+        self.endpoint.post(&headers, body).await
     }
 }

@@ -227,7 +227,7 @@ async fn retry_after_header_sets_the_delay() {
     ] {
         let url = format!("http://{address}/{}", retry_after.replace(' ', "%20"));
         let sender = RemoteWriteSender::new(&url, RemoteWriteRules::default(), queue.clone()).unwrap();
-        let outcome = tokio::task::spawn_blocking(move || sender.send(&[])).await.unwrap();
+        let outcome = sender.send(Bytes::new()).await;
         let PostOutcome::Retry(_, delay) = outcome else {
             panic!("{retry_after}: {outcome:?}")
         };
@@ -256,7 +256,7 @@ async fn samples_stay_queued_after_a_redirect_or_a_sign_in_page() {
     let send = async |path: &str| {
         let url = format!("http://{address}/{path}");
         let sender = RemoteWriteSender::new(&url, RemoteWriteRules::default(), queue.clone()).unwrap();
-        tokio::task::spawn_blocking(move || sender.send(&[])).await.unwrap()
+        sender.send(Bytes::new()).await
     };
     for path in ["301", "302", "303", "307", "308", "page"] {
         let outcome = send(path).await;
@@ -281,7 +281,7 @@ async fn url_password_is_percent_decoded() {
     let directory = tempfile::tempdir().unwrap();
     let queue = Arc::new(RemoteWriteQueue::open(directory.path(), 1).unwrap());
     let sender = RemoteWriteSender::new(&url, RemoteWriteRules::default(), queue).unwrap();
-    let outcome = tokio::task::spawn_blocking(move || sender.send(&[])).await.unwrap();
+    let outcome = sender.send(Bytes::new()).await;
     assert_eq!(outcome, PostOutcome::Accepted);
 }
 

@@ -8,11 +8,11 @@
 use crate::error::TemporaryErrorResponse;
 use axum::http::header::ETAG;
 use common_base::rpc_status::media_type;
-use common_server::forward_proxy::ProxyRules;
-use object_store::ClientOptions;
+use common_server::http_client::proxy_note;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
+use object_store::{ClientConfigKey, ClientOptions};
 
 /// Number of bytes at the start of a body that are examined.
 const EXAMINED_BYTES: usize = 4 << 10;
@@ -56,23 +56,39 @@ const TEMPORARY_ERROR_CODES: [&str; 25] = [
 #[error("the response is a web page, such as a proxy's sign-in page; check the endpoint")]
 struct UnexpectedWebPage;
 
+#[derive(Debug, thiserror::Error)]
+#[error("the request{0} failed")]
+struct ProxiedRequestError(String, #[source] HttpError);
+
 #[derive(Debug)]
 pub(super) struct ResponseGuardConnector;
 
 impl HttpConnector for ResponseGuardConnector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let client = super::proxies::connect(options, ProxyRules::from_environment())?;
-        Ok(HttpClient::new(ResponseGuard(client)))
+        Ok(HttpClient::new(ResponseGuard {
+            client: super::http::connect(options)?,
+            uses_proxy_variables: options.get_config_value(&ClientConfigKey::ProxyUrl).is_none(),
+        }))
     }
 }
 
 #[derive(Debug)]
-struct ResponseGuard(HttpClient);
+struct ResponseGuard {
+    client: HttpClient,
+    uses_proxy_variables: bool,
+}
 
 #[async_trait::async_trait]
 impl HttpService for ResponseGuard {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let response = self.0.execute(request).await?;
+        let uri = request.uri().clone();
+        let response = self.client.execute(request).await.map_err(|error| {
+            let note = proxy_note(&uri.to_string());
+            if note.is_empty() || !self.uses_proxy_variables {
+                return error;
+            }
+            HttpError::new(error.kind(), ProxiedRequestError(note, error))
+        })?;
         let status = response.status();
         // Some stores also declare empty and XML responses as HTML.
         let may_be_web_page = status.is_success() && media_type(response.headers()) == "text/html";

@@ -3,19 +3,19 @@
 
 use super::error::{ProviderDataError, ProviderError};
 use crate::access::UsersFileError;
-use crate::blocking_client::build_agent;
-use crate::forward_proxy::{ForwardProxy, ProxyRules, proxy_note};
+use crate::http_client::{self, HttpClientError, root_cause};
 use common_base::config::redact_secrets;
 use common_base::dns;
 use common_base::telemetry::LogThrottle;
 use common_base::tls::TrustedCertificates;
+use reqwest::blocking::{Client, ClientBuilder, RequestBuilder};
+use reqwest::header::{ACCEPT, AUTHORIZATION};
 use std::fmt::Display;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
-use ureq::http::Response;
-use ureq::{Agent, Body};
 use url::{Host, Url};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -56,33 +56,44 @@ impl TrustSettings {
         }
     }
 
-    /// Builds an HTTP client for requests to `url`. It follows no redirects, and returns responses of any status.
+    /// Builds a client for one request to `url`. Requests are rare, and this picks up changes to the CA file. Like its
+    /// requests, it blocks, so it must not be used in an async task.
     ///
     /// # Errors
     /// Fails if the CA file is unreadable or invalid.
-    pub fn agent(&self, url: &Url, timeout: Duration) -> Result<Agent, UsersFileError> {
-        let proxy = Self::proxy_for(url);
-        let config = Agent::config_builder()
-            .proxy(proxy.map(ForwardProxy::to_ureq))
-            .timeout_global(Some(timeout))
-            .max_redirects(0)
-            .http_status_as_error(false)
-            .user_agent(concat!("vt/", env!("CARGO_PKG_VERSION")));
-        let uses_tls = url.scheme() == "https" || proxy.is_some_and(ForwardProxy::uses_tls);
-        let trusted = match &self.ca_file {
-            _ if !uses_tls => TrustedCertificates::default(),
-            Some(path) => TrustedCertificates::from_parsable(read_ca_certificates(path)?),
-            None => TrustedCertificates::from_system(),
-        };
-        Ok(build_agent(config.build(), trusted))
+    pub fn client(&self, url: &Url, timeout: Duration) -> Result<Client, UsersFileError> {
+        let certificates = self.ca_file.as_deref().map(read_ca_certificates).transpose()?;
+        let mut builder = http_client::external_builder(url, certificates.map(TrustedCertificates::from_parsable))?;
+        // Loopback may use plain HTTP only because its requests never leave the host.
+        if is_loopback(url) {
+            builder = builder.no_proxy();
+        }
+        let client = ClientBuilder::from(builder.timeout(timeout)).build();
+        Ok(client.map_err(HttpClientError::from)?)
     }
 
-    /// Returns the proxy for requests to `url`. Loopback has none: it may use plain HTTP only because its requests never
-    /// leave the host.
-    pub fn proxy_for(url: &Url) -> Option<&'static ForwardProxy> {
-        let proxy = ProxyRules::from_environment().proxy_for(url.as_str());
-        proxy.filter(|_| !is_loopback(url))
+    /// Returns the suffix for the error message of a request to `url`, which names its proxy.
+    pub fn proxy_note(url: &Url) -> String {
+        if is_loopback(url) {
+            return String::new();
+        }
+        http_client::proxy_note(url.as_str())
     }
+}
+
+/// Sends a request to a provider, and returns the response, whatever its status.
+///
+/// # Errors
+/// Returns the cause if the response is missing, incomplete or too large.
+pub fn send_to_provider(request: RequestBuilder) -> Result<ProviderResponse, String> {
+    let response = request.send().map_err(|error| root_cause(&error))?;
+    let status = response.status();
+    let mut body = Vec::new();
+    let read = response.take(MAX_RESPONSE_BYTES + 1).read_to_end(&mut body);
+    if read.map_err(|error| root_cause(&error))? as u64 > MAX_RESPONSE_BYTES {
+        return Err(format!("the response is larger than {MAX_RESPONSE_BYTES} bytes"));
+    }
+    Ok((status.as_u16(), String::from_utf8_lossy(&body).into_owned()))
 }
 
 impl ProviderClient {
@@ -107,11 +118,7 @@ impl ProviderClient {
     }
 
     pub(super) fn get(&self, url: &Url, authorization: Option<&str>) -> Result<ProviderResponse, ProviderError> {
-        let mut request = self.agent(url)?.get(url.as_str());
-        if let Some(value) = authorization {
-            request = request.header("authorization", value);
-        }
-        self.read_response(url, request.call())
+        self.send(url, authorization, |client| client.get(url.clone()))
     }
 
     pub(super) fn post(
@@ -120,46 +127,37 @@ impl ProviderClient {
         authorization: Option<&str>,
         form: &[(&str, &str)],
     ) -> Result<ProviderResponse, ProviderError> {
-        let mut request = self.agent(url)?.post(url.as_str()).header("accept", "application/json");
-        if let Some(value) = authorization {
-            request = request.header("authorization", value);
-        }
-        self.read_response(url, request.send_form(form.iter().copied()))
+        self.send(url, authorization, |client| {
+            client.post(url.clone()).header(ACCEPT, "application/json").form(form)
+        })
     }
 
     /// Counts and logs a failed request, and returns the error to report.
     pub(super) fn record_failure(&self, url: &Url, error: impl Display) -> ProviderError {
         metrics::counter!("vt_provider_errors_total").increment(1);
-        let error = redact_secrets(&error.to_string()) + &proxy_note(TrustSettings::proxy_for(url));
+        let error = redact_secrets(&error.to_string()) + &TrustSettings::proxy_note(url);
         if self.log_throttle.should_log(&error) {
             tracing::warn!(url = redact_secrets(url.as_str()), %error, "request to an SSO provider failed");
         }
         ProviderError::Unavailable
     }
 
-    fn read_response(
+    fn send(
         &self,
         url: &Url,
-        response: Result<Response<Body>, ureq::Error>,
+        authorization: Option<&str>,
+        build_request: impl FnOnce(&Client) -> RequestBuilder,
     ) -> Result<ProviderResponse, ProviderError> {
-        let result = response.and_then(|mut response| {
-            let body = response
-                .body_mut()
-                .with_config()
-                .limit(MAX_RESPONSE_BYTES)
-                .read_to_string()?;
-            Ok((response.status().as_u16(), body))
-        });
-        result.map_err(|error| self.record_failure(url, error))
-    }
-
-    /// Builds a new agent for each request. Requests are rare, and this picks up changes to the CA file.
-    fn agent(&self, url: &Url) -> Result<Agent, ProviderError> {
-        if let (Some(host), None) = (url.host_str(), TrustSettings::proxy_for(url)) {
-            dns::block_for_first_lookup(host);
+        // A proxy resolves the name itself.
+        if TrustSettings::proxy_note(url).is_empty() {
+            dns::block_for_first_lookup(url.host_str().unwrap_or_default());
         }
-        let agent = self.trust.agent(url, REQUEST_TIMEOUT);
-        agent.map_err(|error| self.record_failure(url, error))
+        let client = self.trust.client(url, REQUEST_TIMEOUT);
+        let mut request = build_request(&client.map_err(|error| self.record_failure(url, error))?);
+        if let Some(value) = authorization {
+            request = request.header(AUTHORIZATION, value);
+        }
+        send_to_provider(request).map_err(|cause| self.record_failure(url, cause))
     }
 }
 

@@ -32,7 +32,7 @@ mod ticket;
 mod userinfo;
 
 pub use account_prompt::account_prompt_cookie;
-pub use client::TrustSettings;
+pub use client::{TrustSettings, send_to_provider};
 pub(super) use config::{GrantEntry, ProviderEntry, build_providers};
 pub use error::{ProviderDataError, ProviderError};
 pub(super) use login::SsoLogin;
