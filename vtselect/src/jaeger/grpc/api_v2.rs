@@ -1,54 +1,34 @@
 //! `jaeger.api_v2.QueryService`, used by older clients. It returns spans in Jaeger's own data model.
 
-use super::message::api_v2::query_service_server::{QueryService, QueryServiceServer};
+use super::JaegerGrpcService;
+use super::message::api_v2::query_service_server::QueryService;
 use super::message::api_v2::{
-    ArchiveTraceResponse, DependencyLink, FindTracesRequest, GetDependenciesRequest, GetDependenciesResponse,
-    GetOperationsRequest, GetOperationsResponse, GetServicesRequest, GetServicesResponse, GetTraceRequest,
-    SpansResponseChunk,
+    ArchiveTraceResponse, FindTracesRequest, GetOperationsResponse, GetServicesRequest, GetServicesResponse,
+    GetTraceRequest, SpansResponseChunk,
 };
-use super::message::storage::Dependency;
+use super::message::storage::{GetDependenciesRequest, GetDependenciesResponse, GetOperationsRequest};
 use super::model;
-use super::shared::{self, GrpcResponseStream, JaegerGrpcSearch, SharedJaegerApi, search_shape};
+use super::shared::{self, GrpcResponseStream, GrpcResult, JaegerGrpcSearch, search_shape};
 use crate::archive::ArchiveCaller;
-use crate::jaeger::envelope::JaegerApiError;
 use crate::jaeger::handlers::JaegerApiCall;
 use common_macros::boxed_async;
 use common_model::span::Span;
-use common_plan::query::QueryPlan;
 use prost::Message as _;
-use tonic::codec::CompressionEncoding::{Gzip, Zstd};
 use tonic::{Request, Response, Status};
 
-/// Implements `jaeger.api_v2.QueryService`.
-pub(super) struct JaegerV2Service(SharedJaegerApi);
-
-pub(super) fn server(api: SharedJaegerApi) -> QueryServiceServer<JaegerV2Service> {
-    QueryServiceServer::new(JaegerV2Service(api))
-        .accept_compressed(Gzip)
-        .accept_compressed(Zstd)
-}
-
 #[boxed_async]
-impl QueryService for JaegerV2Service {
+impl QueryService for JaegerGrpcService {
     type GetTraceStream = GrpcResponseStream<SpansResponseChunk>;
     type FindTracesStream = GrpcResponseStream<SpansResponseChunk>;
 
-    async fn get_trace(
-        &self,
-        request: Request<GetTraceRequest>,
-    ) -> Result<Response<GrpcResponseStream<SpansResponseChunk>>, Status> {
+    async fn get_trace(&self, request: Request<GetTraceRequest>) -> GrpcResult<GrpcResponseStream<SpansResponseChunk>> {
         let call = JaegerApiCall::from_grpc(&request, "GetTrace");
         let id = shared::trace_id_from_bytes(&request.get_ref().trace_id)?;
-        let plan = QueryPlan::traces_by_id(call.tenant()?, vec![id]);
-        let traces = shared::fetch_traces(&self.0, &call, plan, request.get_ref().raw_traces).await?;
-        if traces.is_empty() {
-            Err(JaegerApiError::trace_not_found().into())
-        } else {
-            Ok(Response::new(shared::stream_traces(traces, span_chunk)?))
-        }
+        let traces = shared::fetch_trace(&self.0, &call, id, request.get_ref().raw_traces).await?;
+        Ok(Response::new(shared::stream_traces(traces, span_chunk)?))
     }
 
-    async fn archive_trace(&self, request: Request<GetTraceRequest>) -> Result<Response<ArchiveTraceResponse>, Status> {
+    async fn archive_trace(&self, request: Request<GetTraceRequest>) -> GrpcResult<ArchiveTraceResponse> {
         if self.0.archiver.archive().is_none() {
             return Err(Status::unimplemented("archive storage is not configured"));
         }
@@ -61,7 +41,7 @@ impl QueryService for JaegerV2Service {
     async fn find_traces(
         &self,
         request: Request<FindTracesRequest>,
-    ) -> Result<Response<GrpcResponseStream<SpansResponseChunk>>, Status> {
+    ) -> GrpcResult<GrpcResponseStream<SpansResponseChunk>> {
         let call = JaegerApiCall::from_grpc(&request, "FindTraces");
         let query = request.into_inner().query.unwrap_or_default();
         let search = JaegerGrpcSearch {
@@ -80,22 +60,13 @@ impl QueryService for JaegerV2Service {
         Ok(Response::new(shared::stream_traces(traces, span_chunk)?))
     }
 
-    async fn get_services(
-        &self,
-        request: Request<GetServicesRequest>,
-    ) -> Result<Response<GetServicesResponse>, Status> {
-        let call = JaegerApiCall::from_grpc(&request, "GetServices");
-        let services = shared::fetch_services(&self.0, &call).await?;
+    async fn get_services(&self, request: Request<GetServicesRequest>) -> GrpcResult<GetServicesResponse> {
+        let services = shared::fetch_services(&self.0, &request).await?;
         Ok(Response::new(GetServicesResponse { services }))
     }
 
-    async fn get_operations(
-        &self,
-        request: Request<GetOperationsRequest>,
-    ) -> Result<Response<GetOperationsResponse>, Status> {
-        let call = JaegerApiCall::from_grpc(&request, "GetOperations");
-        let GetOperationsRequest { service, span_kind } = request.get_ref();
-        let operations = shared::fetch_operations(&self.0, &call, service, span_kind).await?;
+    async fn get_operations(&self, request: Request<GetOperationsRequest>) -> GrpcResult<GetOperationsResponse> {
+        let operations = shared::fetch_operations(&self.0, &request).await?;
         let mut operation_names: Vec<String> = operations.iter().map(|operation| operation.name.clone()).collect();
         operation_names.dedup();
         Ok(Response::new(GetOperationsResponse {
@@ -104,22 +75,8 @@ impl QueryService for JaegerV2Service {
         }))
     }
 
-    async fn get_dependencies(
-        &self,
-        request: Request<GetDependenciesRequest>,
-    ) -> Result<Response<GetDependenciesResponse>, Status> {
-        let call = JaegerApiCall::from_grpc(&request, "GetDependencies");
-        let GetDependenciesRequest { start_time, end_time } = *request.get_ref();
-        let found = shared::fetch_dependencies(&self.0, &call, start_time, end_time).await?;
-        let link = |dependency: Dependency| DependencyLink {
-            parent: dependency.parent,
-            child: dependency.child,
-            call_count: dependency.call_count,
-            source: dependency.source,
-        };
-        Ok(found.map(|found| GetDependenciesResponse {
-            dependencies: found.into_iter().map(link).collect(),
-        }))
+    async fn get_dependencies(&self, request: Request<GetDependenciesRequest>) -> GrpcResult<GetDependenciesResponse> {
+        Ok(Response::new(shared::fetch_dependencies(&self.0, &request).await?))
     }
 }
 

@@ -1,7 +1,8 @@
 //! `jaeger.api_v3.QueryService`, which returns traces as OTLP.
 
-use super::message::api_v3::capabilities_server::{Capabilities, CapabilitiesServer};
-use super::message::api_v3::query_service_server::{QueryService, QueryServiceServer};
+use super::JaegerGrpcService;
+use super::message::api_v3::capabilities_server::Capabilities;
+use super::message::api_v3::query_service_server::QueryService;
 use super::message::api_v3::{
     FindTraceSummariesResponse, FindTracesRequest, GetServicesRequest, GetTraceRequest, TraceQueryParameters,
     TraceSummary,
@@ -11,89 +12,52 @@ use super::message::storage::{
     GetOperationsRequest, GetOperationsResponse, GetServicesResponse, TracesData,
 };
 use super::shared::{
-    self, GrpcResponseStream, JaegerGrpcSearch, SharedJaegerApi, root_service_and_operation, saturating_i32,
-    search_shape, service_summaries, summaries_shape,
+    self, GrpcResponseStream, GrpcResult, JaegerGrpcSearch, root_service_and_operation, saturating_i32, search_shape,
+    service_summaries, summaries_shape,
 };
-use crate::jaeger::envelope::JaegerApiError;
 use crate::jaeger::handlers::JaegerApiCall;
 use crate::jaeger::ids::parse_trace_id;
 use common_macros::boxed_async;
 use common_plan::query::traces::TraceSummary as StoredTraceSummary;
 use common_plan::query::{QueryPlan, QueryShape};
-use prost::Message as _;
-use tonic::codec::CompressionEncoding::{Gzip, Zstd};
 use tonic::{Request, Response, Status};
 
-/// Implements the `jaeger.api_v3` query and capabilities services.
-pub(super) struct JaegerV3Service(SharedJaegerApi);
-
-pub(super) fn server(api: SharedJaegerApi) -> QueryServiceServer<JaegerV3Service> {
-    QueryServiceServer::new(JaegerV3Service(api))
-        .accept_compressed(Gzip)
-        .accept_compressed(Zstd)
-}
-
-pub(super) fn capabilities(api: SharedJaegerApi) -> CapabilitiesServer<JaegerV3Service> {
-    CapabilitiesServer::new(JaegerV3Service(api))
-        .accept_compressed(Gzip)
-        .accept_compressed(Zstd)
-}
-
 #[boxed_async]
-impl Capabilities for JaegerV3Service {
-    async fn get_capabilities(
-        &self,
-        _: Request<GetCapabilitiesRequest>,
-    ) -> Result<Response<GetCapabilitiesResponse>, Status> {
+impl Capabilities for JaegerGrpcService {
+    async fn get_capabilities(&self, _: Request<GetCapabilitiesRequest>) -> GrpcResult<GetCapabilitiesResponse> {
         Ok(Response::new(shared::capabilities()))
     }
 }
 
 #[boxed_async]
-impl QueryService for JaegerV3Service {
+impl QueryService for JaegerGrpcService {
     type GetTraceStream = GrpcResponseStream<TracesData>;
     type FindTracesStream = GrpcResponseStream<TracesData>;
     type FindTraceSummariesStream = GrpcResponseStream<FindTraceSummariesResponse>;
 
-    async fn get_trace(
-        &self,
-        request: Request<GetTraceRequest>,
-    ) -> Result<Response<GrpcResponseStream<TracesData>>, Status> {
+    async fn get_trace(&self, request: Request<GetTraceRequest>) -> GrpcResult<GrpcResponseStream<TracesData>> {
         let call = JaegerApiCall::from_grpc(&request, "GetTrace");
         let GetTraceRequest { trace_id, raw_traces } = request.get_ref();
         let id = parse_trace_id(trace_id).map_err(|reason| Status::invalid_argument(format!("trace_id: {reason}")))?;
-        let plan = QueryPlan::traces_by_id(call.tenant()?, vec![id]);
-        let traces = shared::fetch_traces(&self.0, &call, plan, *raw_traces).await?;
-        if traces.is_empty() {
-            Err(JaegerApiError::trace_not_found().into())
-        } else {
-            Ok(Response::new(shared::stream_otlp(traces)?))
-        }
+        let traces = shared::fetch_trace(&self.0, &call, id, *raw_traces).await?;
+        Ok(Response::new(shared::stream_otlp(traces)?))
     }
 
-    async fn find_traces(
-        &self,
-        request: Request<FindTracesRequest>,
-    ) -> Result<Response<GrpcResponseStream<TracesData>>, Status> {
+    async fn find_traces(&self, request: Request<FindTracesRequest>) -> GrpcResult<GrpcResponseStream<TracesData>> {
         let call = JaegerApiCall::from_grpc(&request, "FindTraces");
         let query = request.into_inner().query.unwrap_or_default();
-        let traces = shared::fetch_traces(
-            &self.0,
-            &call,
-            self.plan(&call, &query, search_shape)?,
-            query.raw_traces,
-        )
-        .await?;
+        let plan = self.api_v3_plan(&call, &query, search_shape)?;
+        let traces = shared::fetch_traces(&self.0, &call, plan, query.raw_traces).await?;
         Ok(Response::new(shared::stream_otlp(traces)?))
     }
 
     async fn find_trace_summaries(
         &self,
         request: Request<FindTracesRequest>,
-    ) -> Result<Response<GrpcResponseStream<FindTraceSummariesResponse>>, Status> {
+    ) -> GrpcResult<GrpcResponseStream<FindTraceSummariesResponse>> {
         let call = JaegerApiCall::from_grpc(&request, "FindTraceSummaries");
         let query = request.into_inner().query.unwrap_or_default();
-        let found = shared::fetch_summaries(&self.0, &call, self.plan(&call, &query, summaries_shape)?).await?;
+        let found = shared::fetch_summaries(&self.0, &call, self.api_v3_plan(&call, &query, summaries_shape)?).await?;
         let summary = |summary: &StoredTraceSummary| {
             let (root_service_name, root_operation_name) = root_service_and_operation(summary);
             let counts = summary.counts();
@@ -112,43 +76,26 @@ impl QueryService for JaegerV3Service {
         let write = |found: &[StoredTraceSummary]| FindTraceSummariesResponse {
             summaries: found.iter().map(summary).collect(),
         };
-        Ok(Response::new(shared::stream_items(&found, write, |message| {
-            message.encoded_len()
-        })))
+        Ok(Response::new(shared::stream_items(&found, write)))
     }
 
-    async fn get_services(
-        &self,
-        request: Request<GetServicesRequest>,
-    ) -> Result<Response<GetServicesResponse>, Status> {
-        let call = JaegerApiCall::from_grpc(&request, "GetServices");
-        let services = shared::fetch_services(&self.0, &call).await?;
+    async fn get_services(&self, request: Request<GetServicesRequest>) -> GrpcResult<GetServicesResponse> {
+        let services = shared::fetch_services(&self.0, &request).await?;
         Ok(Response::new(GetServicesResponse { services }))
     }
 
-    async fn get_operations(
-        &self,
-        request: Request<GetOperationsRequest>,
-    ) -> Result<Response<GetOperationsResponse>, Status> {
-        let call = JaegerApiCall::from_grpc(&request, "GetOperations");
-        let GetOperationsRequest { service, span_kind } = request.get_ref();
-        let operations = shared::fetch_operations(&self.0, &call, service, span_kind).await?;
+    async fn get_operations(&self, request: Request<GetOperationsRequest>) -> GrpcResult<GetOperationsResponse> {
+        let operations = shared::fetch_operations(&self.0, &request).await?;
         Ok(Response::new(GetOperationsResponse { operations }))
     }
 
-    async fn get_dependencies(
-        &self,
-        request: Request<GetDependenciesRequest>,
-    ) -> Result<Response<GetDependenciesResponse>, Status> {
-        let call = JaegerApiCall::from_grpc(&request, "GetDependencies");
-        let GetDependenciesRequest { start_time, end_time } = *request.get_ref();
-        let found = shared::fetch_dependencies(&self.0, &call, start_time, end_time).await?;
-        Ok(found.map(|dependencies| GetDependenciesResponse { dependencies }))
+    async fn get_dependencies(&self, request: Request<GetDependenciesRequest>) -> GrpcResult<GetDependenciesResponse> {
+        Ok(Response::new(shared::fetch_dependencies(&self.0, &request).await?))
     }
 }
 
-impl JaegerV3Service {
-    fn plan(
+impl JaegerGrpcService {
+    fn api_v3_plan(
         &self,
         call: &JaegerApiCall,
         query: &TraceQueryParameters,

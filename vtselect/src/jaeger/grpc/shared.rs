@@ -2,8 +2,8 @@
 
 use super::message::expression::Call as FilterExpression;
 use super::message::storage::{
-    Dependency, FilterCapabilities, GetCapabilitiesResponse, Operation, SearchCapabilities, ServiceSummary, Time,
-    TracesData,
+    Dependency, FilterCapabilities, GetCapabilitiesResponse, GetDependenciesRequest, GetDependenciesResponse,
+    GetOperationsRequest, Operation, SearchCapabilities, ServiceSummary, Time, TracesData,
 };
 use crate::jaeger::envelope::JaegerApiError;
 use crate::jaeger::expression::{LEVELS, OPERATORS};
@@ -22,11 +22,12 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
-use tonic::{Response, Status};
+use tonic::{Request, Response, Status};
 use vtselect_runner::http::{ResponseRenderer, resource_groups};
 use vtselect_runner::span_size::spans_bytes;
+
+pub(super) type GrpcResult<T> = Result<Response<T>, Status>;
 
 /// A stream of gRPC response messages.
 pub(super) type GrpcResponseStream<T> = BoxStream<'static, Result<T, Status>>;
@@ -134,10 +135,18 @@ pub(super) struct GrpcTraces {
     renderer: ResponseRenderer,
 }
 
-impl GrpcTraces {
-    pub(super) fn is_empty(&self) -> bool {
-        self.traces.is_empty()
+/// Like [`fetch_traces`], for a single trace that must exist.
+pub(super) async fn fetch_trace(
+    api: &JaegerApi,
+    call: &JaegerApiCall,
+    id: TraceId,
+    raw: bool,
+) -> Result<GrpcTraces, Status> {
+    let found = fetch_traces(api, call, QueryPlan::traces_by_id(call.tenant()?, vec![id]), raw).await?;
+    if found.traces.is_empty() {
+        return Err(JaegerApiError::trace_not_found().into());
     }
+    Ok(found)
 }
 
 /// Runs `plan` and returns its traces, to be sent with Jaeger's adjustments unless `raw` is true.
@@ -208,12 +217,11 @@ async fn adjusted(
 }
 
 /// Streams `items` in as many messages as needed. The stream is empty if there are no items.
-pub(super) fn stream_items<I, T: Send + 'static>(
+pub(super) fn stream_items<I, T: prost::Message + 'static>(
     items: &[I],
     write: impl Fn(&[I]) -> T,
-    size: impl Fn(&T) -> usize,
 ) -> GrpcResponseStream<T> {
-    let write = |items: &[I], max_bytes: usize| Some(write(items)).filter(|message| size(message) <= max_bytes);
+    let write = |items: &[I], max_bytes: usize| Some(write(items)).filter(|message| message.encoded_len() <= max_bytes);
     let mut out = Vec::new();
     if !items.is_empty() {
         out.extend(split_into_messages(items, write));
@@ -260,24 +268,25 @@ fn traces_data(spans: &[Span], max_bytes: usize) -> Option<TracesData> {
     Some(message)
 }
 
-pub(super) async fn fetch_services(api: &JaegerApi, call: &JaegerApiCall) -> Result<Vec<String>, Status> {
-    let (services, _) = find_services(api, call).await?;
+pub(super) async fn fetch_services<T: Sync>(api: &JaegerApi, request: &Request<T>) -> Result<Vec<String>, Status> {
+    let call = JaegerApiCall::from_grpc(request, "GetServices");
+    let (services, _) = find_services(api, &call).await?;
     Ok(services.into_iter().collect())
 }
 
-/// Returns the operations of a service, filtered by span kind if `kind` is not empty. Operations without a kind have an
+/// Returns the operations of a service, filtered by span kind if the request has one. Operations without a kind have an
 /// empty string as their kind; only the v3 HTTP API substitutes another kind.
 pub(super) async fn fetch_operations(
     api: &JaegerApi,
-    call: &JaegerApiCall,
-    service: &str,
-    kind: &str,
+    request: &Request<GetOperationsRequest>,
 ) -> Result<Vec<Operation>, Status> {
-    let kind = match SpanKind::from_name(&kind.to_ascii_lowercase()) {
+    let call = JaegerApiCall::from_grpc(request, "GetOperations");
+    let GetOperationsRequest { service, span_kind } = request.get_ref();
+    let kind = match SpanKind::from_name(&span_kind.to_ascii_lowercase()) {
         None => return Ok(Vec::new()),
-        parsed => parsed.filter(|_| !kind.is_empty()),
+        parsed => parsed.filter(|_| !span_kind.is_empty()),
     };
-    let (found, _) = find_operations(api, call, service, kind).await?;
+    let (found, _) = find_operations(api, &call, service, kind).await?;
     // Deduplicate, because all kinds without a name map to the same empty string.
     let operations: BTreeSet<_> = found
         .iter()
@@ -293,21 +302,22 @@ pub(super) async fn fetch_operations(
 /// Returns the calls between services. Both times are required, as in Jaeger.
 pub(super) async fn fetch_dependencies(
     api: &JaegerApi,
-    call: &JaegerApiCall,
-    start: Option<Time>,
-    end: Option<Time>,
-) -> Result<Response<Vec<Dependency>>, Status> {
-    if start.is_none() || end.is_none() {
+    request: &Request<GetDependenciesRequest>,
+) -> Result<GetDependenciesResponse, Status> {
+    let call = JaegerApiCall::from_grpc(request, "GetDependencies");
+    let GetDependenciesRequest { start_time, end_time } = *request.get_ref();
+    if start_time.is_none() || end_time.is_none() {
         return Err(Status::invalid_argument("start_time and end_time are required"));
     }
-    let (edges, _) = find_dependencies(api, call, time_range(start, end)?).await?;
+    let (edges, _) = find_dependencies(api, &call, time_range(start_time, end_time)?).await?;
     let dependency = |((parent, child), call_count)| Dependency {
         parent,
         child,
         call_count,
         source: String::new(),
     };
-    Ok(Response::new(edges.into_iter().map(dependency).collect()))
+    let dependencies = edges.into_iter().map(dependency).collect();
+    Ok(GetDependenciesResponse { dependencies })
 }
 
 /// Returns the summaries of the traces that a search finds, without their spans.
@@ -379,6 +389,3 @@ pub(super) fn trace_id_from_bytes(bytes: &[u8]) -> Result<TraceId, Status> {
     }
     Ok(TraceId(id))
 }
-
-/// The API state shared by all gRPC services.
-pub(super) type SharedJaegerApi = Arc<JaegerApi>;

@@ -1,9 +1,10 @@
 //! `jaeger.storage.v2`: the remote storage API that a Jaeger binary calls when its `jaeger_storage` points to this
 //! address.
 
-use super::message::storage::capabilities_server::{Capabilities, CapabilitiesServer};
-use super::message::storage::dependency_reader_server::{DependencyReader, DependencyReaderServer};
-use super::message::storage::trace_reader_server::{TraceReader, TraceReaderServer};
+use super::JaegerGrpcService;
+use super::message::storage::capabilities_server::Capabilities;
+use super::message::storage::dependency_reader_server::DependencyReader;
+use super::message::storage::trace_reader_server::TraceReader;
 use super::message::storage::{
     FindTraceIDsResponse, FindTraceSummariesResponse, FindTracesRequest, FoundTraceId, GetCapabilitiesRequest,
     GetCapabilitiesResponse, GetDependenciesRequest, GetDependenciesResponse, GetOperationsRequest,
@@ -11,53 +12,27 @@ use super::message::storage::{
     TraceQueryParameters, TraceSummary, TracesData,
 };
 use super::shared::{
-    self, GrpcResponseStream, JaegerGrpcSearch, SharedJaegerApi, root_service_and_operation, saturating_i32,
-    search_shape, service_summaries, summaries_shape,
+    self, GrpcResponseStream, GrpcResult, JaegerGrpcSearch, root_service_and_operation, saturating_i32, search_shape,
+    service_summaries, summaries_shape,
 };
 use crate::jaeger::handlers::JaegerApiCall;
 use common_macros::boxed_async;
 use common_model::otlp::decode::any_value;
 use common_plan::query::traces::TraceSummary as StoredTraceSummary;
 use common_plan::query::{QueryPlan, QueryShape};
-use prost::Message as _;
-use tonic::codec::CompressionEncoding::{Gzip, Zstd};
 use tonic::{Request, Response, Status};
 
 /// Traces are returned unadjusted, because the calling Jaeger adjusts them itself.
 const RAW_TRACES: bool = true;
 
-/// Implements all `jaeger.storage.v2` services.
-pub(super) struct JaegerStorageService(SharedJaegerApi);
-
-pub(super) fn trace_reader(api: SharedJaegerApi) -> TraceReaderServer<JaegerStorageService> {
-    TraceReaderServer::new(JaegerStorageService(api))
-        .accept_compressed(Gzip)
-        .accept_compressed(Zstd)
-}
-
-pub(super) fn dependency_reader(api: SharedJaegerApi) -> DependencyReaderServer<JaegerStorageService> {
-    DependencyReaderServer::new(JaegerStorageService(api))
-        .accept_compressed(Gzip)
-        .accept_compressed(Zstd)
-}
-
-pub(super) fn capabilities(api: SharedJaegerApi) -> CapabilitiesServer<JaegerStorageService> {
-    CapabilitiesServer::new(JaegerStorageService(api))
-        .accept_compressed(Gzip)
-        .accept_compressed(Zstd)
-}
-
 #[boxed_async]
-impl TraceReader for JaegerStorageService {
+impl TraceReader for JaegerGrpcService {
     type GetTracesStream = GrpcResponseStream<TracesData>;
     type FindTracesStream = GrpcResponseStream<TracesData>;
     type FindTraceSummariesStream = GrpcResponseStream<FindTraceSummariesResponse>;
 
     /// Unknown traces are omitted, because Jaeger treats any error as a storage failure.
-    async fn get_traces(
-        &self,
-        request: Request<GetTracesRequest>,
-    ) -> Result<Response<GrpcResponseStream<TracesData>>, Status> {
+    async fn get_traces(&self, request: Request<GetTracesRequest>) -> GrpcResult<GrpcResponseStream<TracesData>> {
         let call = JaegerApiCall::from_grpc(&request, "GetTraces");
         let ids = request
             .get_ref()
@@ -69,41 +44,26 @@ impl TraceReader for JaegerStorageService {
         Ok(Response::new(shared::stream_otlp(traces)?))
     }
 
-    async fn get_services(
-        &self,
-        request: Request<GetServicesRequest>,
-    ) -> Result<Response<GetServicesResponse>, Status> {
-        let call = JaegerApiCall::from_grpc(&request, "GetServices");
-        let services = shared::fetch_services(&self.0, &call).await?;
+    async fn get_services(&self, request: Request<GetServicesRequest>) -> GrpcResult<GetServicesResponse> {
+        let services = shared::fetch_services(&self.0, &request).await?;
         Ok(Response::new(GetServicesResponse { services }))
     }
 
-    async fn get_operations(
-        &self,
-        request: Request<GetOperationsRequest>,
-    ) -> Result<Response<GetOperationsResponse>, Status> {
-        let call = JaegerApiCall::from_grpc(&request, "GetOperations");
-        let GetOperationsRequest { service, span_kind } = request.get_ref();
-        let operations = shared::fetch_operations(&self.0, &call, service, span_kind).await?;
+    async fn get_operations(&self, request: Request<GetOperationsRequest>) -> GrpcResult<GetOperationsResponse> {
+        let operations = shared::fetch_operations(&self.0, &request).await?;
         Ok(Response::new(GetOperationsResponse { operations }))
     }
 
-    async fn find_traces(
-        &self,
-        request: Request<FindTracesRequest>,
-    ) -> Result<Response<GrpcResponseStream<TracesData>>, Status> {
+    async fn find_traces(&self, request: Request<FindTracesRequest>) -> GrpcResult<GrpcResponseStream<TracesData>> {
         let call = JaegerApiCall::from_grpc(&request, "FindTraces");
-        let plan = self.plan(&call, request.into_inner(), search_shape)?;
+        let plan = self.storage_plan(&call, request.into_inner(), search_shape)?;
         let traces = shared::fetch_traces(&self.0, &call, plan, RAW_TRACES).await?;
         Ok(Response::new(shared::stream_otlp(traces)?))
     }
 
-    async fn find_trace_i_ds(
-        &self,
-        request: Request<FindTracesRequest>,
-    ) -> Result<Response<FindTraceIDsResponse>, Status> {
+    async fn find_trace_i_ds(&self, request: Request<FindTracesRequest>) -> GrpcResult<FindTraceIDsResponse> {
         let call = JaegerApiCall::from_grpc(&request, "FindTraceIDs");
-        let plan = self.plan(&call, request.into_inner(), summaries_shape)?;
+        let plan = self.storage_plan(&call, request.into_inner(), summaries_shape)?;
         let found = shared::fetch_summaries(&self.0, &call, plan).await?;
         let trace_ids = found.iter().map(|summary| FoundTraceId {
             trace_id: summary.trace_id.0.to_vec(),
@@ -117,9 +77,9 @@ impl TraceReader for JaegerStorageService {
     async fn find_trace_summaries(
         &self,
         request: Request<FindTracesRequest>,
-    ) -> Result<Response<GrpcResponseStream<FindTraceSummariesResponse>>, Status> {
+    ) -> GrpcResult<GrpcResponseStream<FindTraceSummariesResponse>> {
         let call = JaegerApiCall::from_grpc(&request, "FindTraceSummaries");
-        let plan = self.plan(&call, request.into_inner(), summaries_shape)?;
+        let plan = self.storage_plan(&call, request.into_inner(), summaries_shape)?;
         let found = shared::fetch_summaries(&self.0, &call, plan).await?;
         let summary = |summary: &StoredTraceSummary| {
             let (root_service_name, root_operation_name) = root_service_and_operation(summary);
@@ -139,37 +99,26 @@ impl TraceReader for JaegerStorageService {
         let write = |found: &[StoredTraceSummary]| FindTraceSummariesResponse {
             summaries: found.iter().map(summary).collect(),
         };
-        Ok(Response::new(shared::stream_items(&found, write, |message| {
-            message.encoded_len()
-        })))
+        Ok(Response::new(shared::stream_items(&found, write)))
     }
 }
 
 #[boxed_async]
-impl DependencyReader for JaegerStorageService {
-    async fn get_dependencies(
-        &self,
-        request: Request<GetDependenciesRequest>,
-    ) -> Result<Response<GetDependenciesResponse>, Status> {
-        let call = JaegerApiCall::from_grpc(&request, "GetDependencies");
-        let GetDependenciesRequest { start_time, end_time } = *request.get_ref();
-        let found = shared::fetch_dependencies(&self.0, &call, start_time, end_time).await?;
-        Ok(found.map(|dependencies| GetDependenciesResponse { dependencies }))
+impl DependencyReader for JaegerGrpcService {
+    async fn get_dependencies(&self, request: Request<GetDependenciesRequest>) -> GrpcResult<GetDependenciesResponse> {
+        Ok(Response::new(shared::fetch_dependencies(&self.0, &request).await?))
     }
 }
 
 #[boxed_async]
-impl Capabilities for JaegerStorageService {
-    async fn get_capabilities(
-        &self,
-        _: Request<GetCapabilitiesRequest>,
-    ) -> Result<Response<GetCapabilitiesResponse>, Status> {
+impl Capabilities for JaegerGrpcService {
+    async fn get_capabilities(&self, _: Request<GetCapabilitiesRequest>) -> GrpcResult<GetCapabilitiesResponse> {
         Ok(Response::new(shared::capabilities()))
     }
 }
 
-impl JaegerStorageService {
-    fn plan(
+impl JaegerGrpcService {
+    fn storage_plan(
         &self,
         call: &JaegerApiCall,
         request: FindTracesRequest,
