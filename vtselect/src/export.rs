@@ -24,7 +24,7 @@ use common_server::tenancy::tenant_from_headers;
 use futures::TryStreamExt as _;
 use std::sync::Arc;
 use utoipa::OpenApi;
-use vtselect_runner::http::openapi::{PlainTextErrors, TenantHeaders};
+use vtselect_runner::http::openapi::TenantHeaders;
 use vtselect_runner::http::{ResponseWriter, UrlParams, resource_groups};
 use vtselect_runner::query::{ParamError, QueryRequest, QueryRunner, QuerySession, ResultKind, parse_time_param};
 
@@ -32,7 +32,7 @@ type ExportApiError = QueryApiError<PlainTextFormat>;
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(export),
+    paths(export_spans),
     tags((
         name = "export",
         description = "Bulk export of stored spans. Requires the `select` permission."
@@ -41,7 +41,9 @@ type ExportApiError = QueryApiError<PlainTextFormat>;
 pub(crate) struct ExportOpenApi;
 
 pub(crate) fn router(runner: Arc<QueryRunner>) -> Router {
-    Router::new().route("/select/export", get(export)).with_state(runner)
+    Router::new()
+        .route("/select/export", get(export_spans))
+        .with_state(runner)
 }
 
 /// Exports the spans of a time range as one OTLP message.
@@ -50,8 +52,6 @@ pub(crate) fn router(runner: Arc<QueryRunner>) -> Router {
 #[utoipa::path(
     get,
     path = "/select/export",
-    operation_id = "export_spans",
-    tag = "export",
     params(
         TenantHeaders,
         ("start" = String, Query, description = "Only spans that start at or after this time: a date, RFC 3339, Unix seconds, or `now-1h`."),
@@ -61,11 +61,13 @@ pub(crate) fn router(runner: Arc<QueryRunner>) -> Router {
     ),
     responses(
         (status = 200, description = "An OTLP `ExportTraceServiceRequest`.", content_type = "application/x-protobuf"),
-        PlainTextErrors,
         (status = 422, description = "The result exceeds `max_bytes` or the query's memory limit.", body = String),
     )
 )]
-async fn export(State(runner): State<Arc<QueryRunner>>, request: Request) -> Result<impl IntoResponse, ExportApiError> {
+async fn export_spans(
+    State(runner): State<Arc<QueryRunner>>,
+    request: Request,
+) -> Result<impl IntoResponse, ExportApiError> {
     let (head, _) = request.into_parts();
     let params = UrlParams::parse(head.uri.query());
     let tenant = tenant_from_headers(&head.headers).map_err(|error| ExportApiError::bad_request(error.to_string()))?;

@@ -8,19 +8,42 @@ use crate::logsql::api::analysis_openapi;
 use crate::notifier::AlertPreviewOpenApi;
 use crate::retention::RetentionOpenApi;
 use crate::usage::UsageOpenApi;
-use utoipa::OpenApi as _;
+use common_server::http::openapi::{operations, with_tag};
+use utoipa::openapi::{Content, OpenApi, ResponseBuilder};
+use utoipa::{OpenApi as _, PartialSchema as _};
+
+/// The errors that any query can return. An endpoint can list a status again to describe it more precisely.
+const QUERY_ERRORS: [(&str, &str); 5] = [
+    ("422", "A query exceeds a limit, such as its memory limit."),
+    ("429", "Too many requests are running. Retry later."),
+    ("500", "An internal error occurred."),
+    ("502", "Storage nodes or object storage are unavailable."),
+    (
+        "503",
+        "A query timed out, or the server is overloaded or shutting down.",
+    ),
+];
 
 /// Returns the description of the endpoints for erasure, retention rules, storage usage, export, alerts and trace
 /// analysis.
-pub fn openapi() -> utoipa::openapi::OpenApi {
-    ErasureOpenApi::openapi()
-        .merge_from(RetentionOpenApi::openapi())
-        .merge_from(UsageOpenApi::openapi())
-        .merge_from(ExportOpenApi::openapi())
-        .merge_from(ArchiveOpenApi::openapi())
-        .merge_from(AlertPreviewOpenApi::openapi())
-        .merge_from(FederationOpenApi::openapi())
-        .merge_from(analysis_openapi())
+pub fn openapi() -> OpenApi {
+    let mut queries = with_tag(ErasureOpenApi::openapi(), "erasure")
+        .merge_from(with_tag(RetentionOpenApi::openapi(), "retention rules"))
+        .merge_from(with_tag(UsageOpenApi::openapi(), "usage"))
+        .merge_from(with_tag(ExportOpenApi::openapi(), "export"))
+        .merge_from(with_tag(ArchiveOpenApi::openapi(), "archive"))
+        .merge_from(with_tag(AlertPreviewOpenApi::openapi(), "alerts"))
+        .merge_from(with_tag(analysis_openapi(), "findings"));
+    for operation in operations(&mut queries) {
+        for (status, description) in QUERY_ERRORS {
+            let response = ResponseBuilder::new()
+                .description(description)
+                .content("text/plain", Content::new(Some(String::schema())));
+            let responses = &mut operation.responses.responses;
+            responses.entry(status.to_owned()).or_insert(response.build().into());
+        }
+    }
+    queries.merge_from(with_tag(FederationOpenApi::openapi(), "federation"))
 }
 
 #[cfg(test)]

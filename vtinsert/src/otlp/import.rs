@@ -24,7 +24,7 @@ const IMPORT_PATH: &str = "/insert/import";
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(get_limits, import_spans),
+    paths(get_import_limits, import_spans),
     tags((name = "import", description = "Import of old spans. Requires the `insert` permission."))
 )]
 struct ImportOpenApi;
@@ -65,7 +65,7 @@ pub(crate) fn router(receiver: &Arc<SpanReceiver>) -> Router {
         path_metrics: PathMetrics::new(IMPORT_PATH),
         protocol_metrics: ProtocolMetrics::new(IMPORT_PATH, "import", "json"),
     };
-    let routes = Router::new().route(IMPORT_PATH, get(get_limits).post(import_spans));
+    let routes = Router::new().route(IMPORT_PATH, get(get_import_limits).post(import_spans));
     routes.with_state(Arc::new(endpoint))
 }
 
@@ -79,14 +79,13 @@ fn may_import_weights(extensions: &Extensions) -> bool {
 #[utoipa::path(
     get,
     path = "/insert/import",
-    operation_id = "get_import_limits",
     tag = "import",
     responses(
         (status = 200, description = "The current limits.", body = ImportLimits),
         (status = 402, description = "The tenant has reached its quota."),
     )
 )]
-async fn get_limits(State(endpoint): State<Arc<ImportEndpoint>>, request: Request) -> Response {
+async fn get_import_limits(State(endpoint): State<Arc<ImportEndpoint>>, request: Request) -> Response {
     let tenant = tenant_from_headers(request.headers()).map_err(InsertError::from);
     match tenant.and_then(|tenant| endpoint.receiver.ingest_policy(tenant)) {
         Ok(policy) => Json(ImportLimits {
@@ -109,7 +108,6 @@ async fn get_limits(State(endpoint): State<Arc<ImportEndpoint>>, request: Reques
 #[utoipa::path(
     post,
     path = "/insert/import",
-    operation_id = "import_spans",
     tag = "import",
     params(("run" = Option<u64>, Query, description = "A request counts as a retry only of one with the same number.")),
     request_body(description = "An OTLP `ExportTraceServiceRequest`.", content = Object),

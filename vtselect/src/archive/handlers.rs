@@ -9,11 +9,11 @@ use common_model::ids::TraceId;
 use common_server::api::archive::ArchivedTrace;
 use std::sync::Arc;
 use utoipa::OpenApi;
-use vtselect_runner::http::openapi::{PlainTextErrors, TenantHeaders};
+use vtselect_runner::http::openapi::TenantHeaders;
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(show, add),
+    paths(get_archived_trace, archive_trace),
     tags((
         name = "archive",
         description = "Keeps single traces beyond retention. Requires the `select` permission."
@@ -23,7 +23,10 @@ pub(crate) struct ArchiveOpenApi;
 
 pub(crate) fn router(archiver: Arc<Archiver>) -> Router {
     Router::new()
-        .route("/select/archive/{trace_id}", get(show).post(add))
+        .route(
+            "/select/archive/{trace_id}",
+            get(get_archived_trace).post(archive_trace),
+        )
         .with_state(archiver)
 }
 
@@ -31,16 +34,13 @@ pub(crate) fn router(archiver: Arc<Archiver>) -> Router {
 #[utoipa::path(
     get,
     path = "/select/archive/{trace_id}",
-    operation_id = "get_archived_trace",
-    tag = "archive",
     params(TenantHeaders, ("trace_id" = String, Path, description = "The trace id in hexadecimal.")),
     responses(
         (status = 200, description = "The copy in the archive.", body = ArchivedTrace),
-        PlainTextErrors,
         (status = 404, description = "The trace is not archived, or no archive is configured.", body = String),
     )
 )]
-async fn show(
+async fn get_archived_trace(
     State(archiver): State<Arc<Archiver>>,
     Path(id): Path<String>,
     parts: Parts,
@@ -55,17 +55,14 @@ async fn show(
 #[utoipa::path(
     post,
     path = "/select/archive/{trace_id}",
-    operation_id = "archive_trace",
-    tag = "archive",
     params(TenantHeaders, ("trace_id" = String, Path, description = "The trace id in hexadecimal.")),
     responses(
         (status = 200, description = "The copy in the archive.", body = ArchivedTrace),
-        PlainTextErrors,
         (status = 404, description = "The trace does not exist, or no archive is configured.", body = String),
         (status = 409, description = "The archive dropped spans, or only other members have the trace.", body = String),
     )
 )]
-async fn add(
+async fn archive_trace(
     State(archiver): State<Arc<Archiver>>,
     Path(id): Path<String>,
     parts: Parts,

@@ -27,7 +27,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use vtselect_runner::http::openapi::{PlainTextErrors, TenantHeaders};
+use vtselect_runner::http::openapi::TenantHeaders;
 use vtselect_runner::http::read_body;
 
 type ErasureApiState = State<Arc<EraseApi>>;
@@ -44,16 +44,11 @@ const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(15);
 #[utoipa::path(
     post,
     path = "/select/erase/count",
-    operation_id = "estimate_erasure",
-    tag = "erasure",
     params(TenantHeaders),
     request_body(content = ErasureForm, content_type = "application/x-www-form-urlencoded"),
-    responses(
-        (status = 200, description = "The affected data.", body = ErasureEstimate),
-        PlainTextErrors,
-    )
+    responses((status = 200, description = "The affected data.", body = ErasureEstimate))
 )]
-pub(super) async fn count(
+pub(super) async fn estimate_erasure(
     State(api): ErasureApiState,
     request: Request,
 ) -> Result<Json<ErasureEstimate>, ErasureApiError> {
@@ -88,16 +83,14 @@ pub(super) async fn count(
 #[utoipa::path(
     post,
     path = "/select/erase/spans",
-    operation_id = "get_spans_to_erase",
-    tag = "erasure",
     params(TenantHeaders),
     request_body(content = ErasureForm, content_type = "application/x-www-form-urlencoded"),
-    responses(
-        (status = 200, description = "The spans in OTLP/JSON: an object with `resourceSpans`.", body = Object),
-        PlainTextErrors,
-    )
+    responses((status = 200, description = "The spans in OTLP/JSON: an object with `resourceSpans`.", body = Object))
 )]
-pub(super) async fn spans(State(api): ErasureApiState, request: Request) -> Result<impl IntoResponse, ErasureApiError> {
+pub(super) async fn get_spans_to_erase(
+    State(api): ErasureApiState,
+    request: Request,
+) -> Result<impl IntoResponse, ErasureApiError> {
     AuditContext::from_extensions(request.extensions()).mark_read_only();
     let principal = request.extensions().get::<Principal>();
     if principal.is_some_and(|principal| !principal.has_permission(Permission::Select)) {
@@ -126,17 +119,14 @@ pub(super) async fn spans(State(api): ErasureApiState, request: Request) -> Resu
 #[utoipa::path(
     post,
     path = "/select/erase",
-    operation_id = "submit_erasure",
-    tag = "erasure",
     params(TenantHeaders),
     request_body(content = ConfirmedErasureForm, content_type = "application/x-www-form-urlencoded"),
     responses(
         (status = 200, description = "The record of the erasure request.", body = ErasureStatusResponse),
-        PlainTextErrors,
         (status = 409, description = "`count` or `list` is outdated, or the request is rejected.", body = String),
     )
 )]
-pub(super) async fn submit(
+pub(super) async fn submit_erasure(
     State(api): ErasureApiState,
     request: Request,
 ) -> Result<Json<ErasureStatusResponse>, ErasureApiError> {
@@ -193,17 +183,14 @@ pub(super) async fn submit(
 #[utoipa::path(
     post,
     path = "/select/erase/again",
-    operation_id = "resubmit_erasure_list",
-    tag = "erasure",
     params(TenantHeaders),
     request_body(content = String, content_type = "text/plain", description = "An exported erasure list."),
     responses(
         (status = 200, description = "The record of the erasure request.", body = ErasureStatusResponse),
-        PlainTextErrors,
         (status = 409, description = "Storage rejected the request.", body = String),
     )
 )]
-pub(super) async fn resubmit(
+pub(super) async fn resubmit_erasure_list(
     State(api): ErasureApiState,
     request: Request,
 ) -> Result<Json<ErasureStatusResponse>, ErasureApiError> {
@@ -341,15 +328,10 @@ fn log_erasure(
 #[utoipa::path(
     get,
     path = "/select/erase",
-    operation_id = "list_erasures",
-    tag = "erasure",
     params(TenantHeaders),
-    responses(
-        (status = 200, description = "The erasure requests.", body = ErasureRequestsResponse),
-        PlainTextErrors,
-    )
+    responses((status = 200, description = "The erasure requests.", body = ErasureRequestsResponse))
 )]
-pub(super) async fn list_requests(
+pub(super) async fn list_erasures(
     State(api): ErasureApiState,
     parts: Parts,
 ) -> Result<Json<ErasureRequestsResponse>, ErasureApiError> {
@@ -372,16 +354,13 @@ pub(super) async fn list_requests(
 #[utoipa::path(
     get,
     path = "/select/erase/{number}",
-    operation_id = "get_erasure",
-    tag = "erasure",
     params(TenantHeaders, ("number" = u64, Path, description = "The number of the erasure request.")),
     responses(
         (status = 200, description = "The record of the erasure request.", body = ErasureStatusResponse),
-        PlainTextErrors,
         (status = 404, description = "The tenant has no such erasure request.", body = String),
     )
 )]
-pub(super) async fn get_request(
+pub(super) async fn get_erasure(
     State(api): ErasureApiState,
     Path(number): Path<String>,
     parts: Parts,
@@ -396,16 +375,13 @@ pub(super) async fn get_request(
 #[utoipa::path(
     get,
     path = "/select/erase/{number}/list",
-    operation_id = "export_erasure_list",
-    tag = "erasure",
     params(TenantHeaders, ("number" = u64, Path, description = "The number of the erasure request.")),
     responses(
         (status = 200, description = "The ids of the erased traces or spans.", body = String),
-        PlainTextErrors,
         (status = 404, description = "The erasure request does not exist or is no longer active.", body = String),
     )
 )]
-pub(super) async fn export_list(
+pub(super) async fn export_erasure_list(
     State(api): ErasureApiState,
     Path(number): Path<String>,
     parts: Parts,
@@ -432,16 +408,13 @@ async fn fetch_active_list(stores: &ClusterErasureView, erasure: &ErasureRecord)
 #[utoipa::path(
     get,
     path = "/select/erase/{number}/uncovered",
-    operation_id = "get_uncovered_copies",
-    tag = "erasure",
     params(TenantHeaders, ("number" = u64, Path, description = "The number of the erasure request.")),
     responses(
         (status = 200, description = "The matches in other deployments.", body = UncoveredCopies),
-        PlainTextErrors,
         (status = 404, description = "The erasure request does not exist or is no longer active.", body = String),
     )
 )]
-pub(super) async fn get_uncovered(
+pub(super) async fn get_uncovered_copies(
     State(api): ErasureApiState,
     Path(number): Path<String>,
     parts: Parts,
@@ -470,18 +443,15 @@ pub(super) async fn get_uncovered(
 #[utoipa::path(
     post,
     path = "/select/erase/{number}/withdraw",
-    operation_id = "withdraw_erasure",
-    tag = "erasure",
     request_body(content = Option<WithdrawalForm>, content_type = "application/x-www-form-urlencoded"),
     params(TenantHeaders, ("number" = u64, Path, description = "The number of the erasure request.")),
     responses(
         (status = 200, description = "The record of the erasure request.", body = ErasureStatusResponse),
-        PlainTextErrors,
         (status = 404, description = "The tenant has no such erasure request.", body = String),
         (status = 409, description = "A node or the backup location is down, or the erasure is incomplete.", body = String),
     )
 )]
-pub(super) async fn withdraw(
+pub(super) async fn withdraw_erasure(
     State(api): ErasureApiState,
     Path(number): Path<String>,
     request: Request,

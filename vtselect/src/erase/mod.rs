@@ -38,15 +38,15 @@ type ErasureApiError = QueryApiError<PlainTextFormat>;
 #[derive(OpenApi)]
 #[openapi(
     paths(
-        handlers::list_requests,
-        handlers::submit,
-        handlers::count,
-        handlers::spans,
-        handlers::resubmit,
-        handlers::get_request,
-        handlers::export_list,
-        handlers::get_uncovered,
-        handlers::withdraw,
+        handlers::list_erasures,
+        handlers::submit_erasure,
+        handlers::estimate_erasure,
+        handlers::get_spans_to_erase,
+        handlers::resubmit_erasure_list,
+        handlers::get_erasure,
+        handlers::export_erasure_list,
+        handlers::get_uncovered_copies,
+        handlers::withdraw_erasure,
     ),
     tags((
         name = "erasure",
@@ -83,14 +83,14 @@ impl EraseApi {
     /// Returns the routes under [`BASE`].
     pub(crate) fn router(self) -> Router {
         Router::new()
-            .route("/", get(handlers::list_requests).post(handlers::submit))
-            .route("/count", post(handlers::count))
-            .route("/spans", post(handlers::spans))
-            .route("/again", post(handlers::resubmit))
-            .route("/{number}", get(handlers::get_request))
-            .route("/{number}/list", get(handlers::export_list))
-            .route("/{number}/uncovered", get(handlers::get_uncovered))
-            .route("/{number}/withdraw", post(handlers::withdraw))
+            .route("/", get(handlers::list_erasures).post(handlers::submit_erasure))
+            .route("/count", post(handlers::estimate_erasure))
+            .route("/spans", post(handlers::get_spans_to_erase))
+            .route("/again", post(handlers::resubmit_erasure_list))
+            .route("/{number}", get(handlers::get_erasure))
+            .route("/{number}/list", get(handlers::export_erasure_list))
+            .route("/{number}/uncovered", get(handlers::get_uncovered_copies))
+            .route("/{number}/withdraw", post(handlers::withdraw_erasure))
             .with_state(Arc::new(self))
     }
 }

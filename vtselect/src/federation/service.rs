@@ -4,7 +4,7 @@ use super::credentials::read_text;
 use super::endpoint::RemoteEndpoint;
 use super::protocol::PLAN_PATH;
 use super::settings::{ARCHIVE_NAME, FederationConfigError, FederationSettings, MemberCoverage};
-use super::status::{FederationMonitor, MonitoredUrl, federation_status};
+use super::status::{FederationMonitor, MonitoredUrl, get_federation_status};
 use super::storage_nodes::{self, MemberCredentialsConfig};
 use super::{RemoteClient, file, server};
 use crate::archive::Archive;
@@ -68,7 +68,7 @@ impl FederationService {
     pub(crate) fn router(self: &Arc<Self>) -> Router {
         Router::new()
             .route(PLAN_PATH, get(server::describe).post(server::run_plan))
-            .route(FEDERATION_STATUS_PATH, get(federation_status))
+            .route(FEDERATION_STATUS_PATH, get(get_federation_status))
             .layer(from_fn_with_state(self.runner.body_memory().clone(), track_body_memory))
             .layer(from_fn(count_requests))
             .with_state(self.clone())

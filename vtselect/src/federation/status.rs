@@ -17,7 +17,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(federation_status),
+    paths(get_federation_status),
     tags((
         name = "federation",
         description = "The other deployments that this node queries. Requires the `admin` permission."
@@ -43,11 +43,11 @@ pub(super) struct FederationMonitor {
 #[utoipa::path(
     get,
     path = "/select/federation",
-    operation_id = "get_federation_status",
-    tag = "federation",
     responses((status = 200, description = "One entry for each URL.", body = FederationStatusResponse))
 )]
-pub(super) async fn federation_status(State(service): State<Arc<FederationService>>) -> Json<FederationStatusResponse> {
+pub(super) async fn get_federation_status(
+    State(service): State<Arc<FederationService>>,
+) -> Json<FederationStatusResponse> {
     let members = match service.monitor() {
         Some(monitor) => monitor.urls.iter().map(|url| monitor.status(url)).collect(),
         None => Vec::new(),

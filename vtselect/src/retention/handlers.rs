@@ -24,7 +24,6 @@ use common_server::running_queries::QueryCaller;
 use common_server::tenancy::{MemberSelection, tenant_from_headers};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
-use vtselect_runner::http::openapi::PlainTextErrors;
 use vtselect_runner::http::read_body;
 use vtselect_runner::query::{QueryRequest, ResultKind};
 
@@ -86,14 +85,9 @@ fn parse_day(text: &str) -> Result<Date, RetentionApiError> {
 #[utoipa::path(
     get,
     path = "/select/retention",
-    operation_id = "get_retention_overview",
-    tag = "retention rules",
-    responses(
-        (status = 200, description = "The rules and partitions.", body = RetentionOverviewResponse),
-        PlainTextErrors,
-    )
+    responses((status = 200, description = "The rules and partitions.", body = RetentionOverviewResponse))
 )]
-pub(super) async fn get_overview(
+pub(super) async fn get_retention_overview(
     State(api): RetentionApiState,
     parts: Parts,
 ) -> Result<Json<RetentionOverviewResponse>, RetentionApiError> {
@@ -108,16 +102,13 @@ pub(super) async fn get_overview(
 #[utoipa::path(
     post,
     path = "/select/retention/try",
-    operation_id = "try_retention_rules",
-    tag = "retention rules",
     request_body = RulesTrialBody,
     responses(
         (status = 200, description = "The estimated effect of the rules.", body = RulesTrialResponse),
-        PlainTextErrors,
         (status = 409, description = "The partition is empty, downsampled or only in object storage.", body = String),
     )
 )]
-pub(super) async fn try_rules(
+pub(super) async fn try_retention_rules(
     State(api): RetentionApiState,
     request: Request,
 ) -> Result<Json<RulesTrialResponse>, RetentionApiError> {
@@ -132,16 +123,13 @@ pub(super) async fn try_rules(
 #[utoipa::path(
     post,
     path = "/select/retention/set",
-    operation_id = "set_retention_rules",
-    tag = "retention rules",
     request_body = SetRulesBody,
     responses(
         (status = 200, description = "The effect of the request.", body = DownsamplingResponse),
-        PlainTextErrors,
         (status = 409, description = "A trial produced warnings, or storage rejected the rules.", body = String),
     )
 )]
-pub(super) async fn set_rules(
+pub(super) async fn set_retention_rules(
     State(api): RetentionApiState,
     request: Request,
 ) -> Result<Json<DownsamplingResponse>, RetentionApiError> {
@@ -167,16 +155,13 @@ pub(super) async fn set_rules(
 #[utoipa::path(
     post,
     path = "/select/retention/off",
-    operation_id = "disable_downsampling",
-    tag = "retention rules",
     request_body = DisableDownsamplingBody,
     responses(
         (status = 200, description = "The effect of the request.", body = DownsamplingResponse),
-        PlainTextErrors,
         (status = 409, description = "Storage rejected the request.", body = String),
     )
 )]
-pub(super) async fn disable(
+pub(super) async fn disable_downsampling(
     State(api): RetentionApiState,
     request: Request,
 ) -> Result<Json<DownsamplingResponse>, RetentionApiError> {
@@ -189,16 +174,13 @@ pub(super) async fn disable(
 #[utoipa::path(
     post,
     path = "/select/retention/undo",
-    operation_id = "undo_downsampling",
-    tag = "retention rules",
     request_body = PartitionActionBody,
     responses(
         (status = 200, description = "The effect of the request.", body = DownsamplingResponse),
-        PlainTextErrors,
         (status = 409, description = "The partition's state does not allow this.", body = String),
     )
 )]
-pub(super) async fn undo(
+pub(super) async fn undo_downsampling(
     State(api): RetentionApiState,
     request: Request,
 ) -> Result<Json<DownsamplingResponse>, RetentionApiError> {
@@ -210,16 +192,13 @@ pub(super) async fn undo(
 #[utoipa::path(
     post,
     path = "/select/retention/redo",
-    operation_id = "redo_downsampling",
-    tag = "retention rules",
     request_body = PartitionActionBody,
     responses(
         (status = 200, description = "The effect of the request.", body = DownsamplingResponse),
-        PlainTextErrors,
         (status = 409, description = "The partition's state does not allow this.", body = String),
     )
 )]
-pub(super) async fn redo(
+pub(super) async fn redo_downsampling(
     State(api): RetentionApiState,
     request: Request,
 ) -> Result<Json<DownsamplingResponse>, RetentionApiError> {
@@ -231,16 +210,13 @@ pub(super) async fn redo(
 #[utoipa::path(
     post,
     path = "/select/retention/confirm",
-    operation_id = "confirm_downsampling",
-    tag = "retention rules",
     request_body = PartitionActionBody,
     responses(
         (status = 200, description = "The effect of the request.", body = DownsamplingResponse),
-        PlainTextErrors,
         (status = 409, description = "The partition's state does not allow this.", body = String),
     )
 )]
-pub(super) async fn confirm(
+pub(super) async fn confirm_downsampling(
     State(api): RetentionApiState,
     request: Request,
 ) -> Result<Json<DownsamplingResponse>, RetentionApiError> {

@@ -34,13 +34,13 @@ type RetentionApiError = QueryApiError<PlainTextFormat>;
 #[derive(OpenApi)]
 #[openapi(
     paths(
-        handlers::get_overview,
-        handlers::try_rules,
-        handlers::set_rules,
-        handlers::disable,
-        handlers::undo,
-        handlers::redo,
-        handlers::confirm,
+        handlers::get_retention_overview,
+        handlers::try_retention_rules,
+        handlers::set_retention_rules,
+        handlers::disable_downsampling,
+        handlers::undo_downsampling,
+        handlers::redo_downsampling,
+        handlers::confirm_downsampling,
     ),
     tags((
         name = "retention rules",
@@ -72,13 +72,13 @@ impl RetentionApi {
     /// Returns the routes under [`BASE`].
     pub(crate) fn router(self) -> Router {
         Router::new()
-            .route("/", get(handlers::get_overview))
-            .route("/try", post(handlers::try_rules))
-            .route("/set", post(handlers::set_rules))
-            .route("/off", post(handlers::disable))
-            .route("/undo", post(handlers::undo))
-            .route("/redo", post(handlers::redo))
-            .route("/confirm", post(handlers::confirm))
+            .route("/", get(handlers::get_retention_overview))
+            .route("/try", post(handlers::try_retention_rules))
+            .route("/set", post(handlers::set_retention_rules))
+            .route("/off", post(handlers::disable_downsampling))
+            .route("/undo", post(handlers::undo_downsampling))
+            .route("/redo", post(handlers::redo_downsampling))
+            .route("/confirm", post(handlers::confirm_downsampling))
             .with_state(Arc::new(self))
     }
 }

@@ -23,7 +23,7 @@ use common_server::tenancy::{TenantLimiter, tenant_from_headers};
 use request::{UsageDimension, UsageParams, UsageRequest};
 use std::sync::Arc;
 use utoipa::OpenApi;
-use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
+use vtselect_runner::http::openapi::{PartialResponseParam, TenantHeaders};
 use vtselect_runner::http::{JSON_CONTENT_TYPE, UrlParams, mark_partial};
 use vtselect_runner::query::{QueryRequest, QueryRunner, ResultKind};
 
@@ -33,7 +33,7 @@ type UsageApiError = QueryApiError<PlainTextFormat>;
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(usage),
+    paths(get_storage_usage),
     tags((
         name = "usage",
         description = "Storage usage and cost attribution. Requires the `select` permission."
@@ -59,7 +59,9 @@ impl UsageApi {
     }
 
     pub(crate) fn router(self) -> Router {
-        Router::new().route(PATH, get(usage)).with_state(Arc::new(self))
+        Router::new()
+            .route(PATH, get(get_storage_usage))
+            .with_state(Arc::new(self))
     }
 
     fn price(&self) -> Option<UsagePrice> {
@@ -108,15 +110,10 @@ impl UsageViewer {
 #[utoipa::path(
     get,
     path = "/select/usage",
-    operation_id = "get_storage_usage",
-    tag = "usage",
     params(TenantHeaders, UsageParams, PartialResponseParam),
-    responses(
-        (status = 200, description = "The usage report.", body = UsageResponse),
-        PlainTextErrors,
-    )
+    responses((status = 200, description = "The usage report.", body = UsageResponse))
 )]
-async fn usage(State(api): State<Arc<UsageApi>>, request: Request) -> Result<Response, UsageApiError> {
+async fn get_storage_usage(State(api): State<Arc<UsageApi>>, request: Request) -> Result<Response, UsageApiError> {
     let (parts, _) = request.into_parts();
     let params = UrlParams::parse(parts.uri.query());
     let tenant = tenant_from_headers(&parts.headers).map_err(|error| UsageApiError::bad_request(error.to_string()))?;

@@ -45,13 +45,13 @@ struct InSyncParams {
 }
 
 #[derive(OpenApi)]
-#[openapi(paths(handle_in_sync))]
+#[openapi(paths(get_in_sync))]
 pub(super) struct InSyncApiDoc;
 
 /// Returns the route for `/cluster/in_sync`.
 pub(crate) fn in_sync_router(cluster: Arc<ClusterNode>) -> Router {
     Router::new()
-        .route("/cluster/in_sync", get(handle_in_sync))
+        .route("/cluster/in_sync", get(get_in_sync))
         .layer(from_fn(count_requests))
         .with_state(cluster)
 }
@@ -60,7 +60,6 @@ pub(crate) fn in_sync_router(cluster: Arc<ClusterNode>) -> Router {
 #[utoipa::path(
     get,
     path = "/cluster/in_sync",
-    operation_id = "get_in_sync",
     tag = "cluster",
     params(
         ("wait" = Option<String>, Query, description = "How long to wait for success, such as `30s`. At most an hour"),
@@ -80,7 +79,7 @@ pub(crate) fn in_sync_router(cluster: Arc<ClusterNode>) -> Router {
         (status = 503, description = "The cluster is not in sync. `reasons` says why", body = InSyncResponse),
     )
 )]
-async fn handle_in_sync(State(cluster): State<Arc<ClusterNode>>, Query(params): Query<InSyncParams>) -> Response {
+async fn get_in_sync(State(cluster): State<Arc<ClusterNode>>, Query(params): Query<InSyncParams>) -> Response {
     let wait = match params.wait.map(|text| text.parse::<Period>()).transpose() {
         Ok(wait) => wait.map_or(Duration::ZERO, Duration::from).min(MAX_WAIT),
         Err(error) => return error_response(StatusCode::BAD_REQUEST, error),

@@ -32,16 +32,16 @@ pub const INTERNAL_REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
 ];
 
 #[derive(OpenApi)]
-#[openapi(paths(force_flush, force_merge, list_corruption, accept_damage))]
+#[openapi(paths(force_flush, force_merge, list_corrupt_parts, discard_corrupt_parts))]
 pub(super) struct InternalApiDoc;
 
 /// Returns the internal routes. `unrepairable` is `None` for a standalone store, which has no replicas.
 pub fn internal_router(engine: Arc<Engine>, unrepairable: Option<UnrepairablePartitions>) -> Router {
-    let accept = move |engine, audit| accept_damage(engine, unrepairable, audit);
+    let accept = move |engine, audit| discard_corrupt_parts(engine, unrepairable, audit);
     Router::new()
         .route("/internal/force_flush", post(force_flush))
         .route("/internal/force_merge", post(force_merge))
-        .route("/internal/damage", get(list_corruption))
+        .route("/internal/damage", get(list_corrupt_parts))
         .route("/internal/damage/accept", post(accept))
         .layer(from_fn(count_requests))
         .with_state(engine)
@@ -51,13 +51,11 @@ pub fn internal_router(engine: Arc<Engine>, unrepairable: Option<UnrepairablePar
 #[utoipa::path(
     get,
     path = "/internal/damage",
-    operation_id = "list_corrupt_parts",
-    tag = "storage",
     responses(
         (status = 200, description = "The corrupt parts", body = Vec<CorruptPart>),
     )
 )]
-async fn list_corruption(State(engine): State<Arc<Engine>>) -> Response {
+async fn list_corrupt_parts(State(engine): State<Arc<Engine>>) -> Response {
     Json(engine.corrupt_parts()).into_response()
 }
 
@@ -67,15 +65,13 @@ async fn list_corruption(State(engine): State<Arc<Engine>>) -> Response {
 #[utoipa::path(
     post,
     path = "/internal/damage/accept",
-    operation_id = "discard_corrupt_parts",
-    tag = "storage",
     responses(
         (status = 200, description = "The work is done", body = String),
         (status = 409, description = "Other nodes may have replicas of some parts, which were not accepted", body = String),
         (status = 500, description = "The storage engine failed", body = String),
     )
 )]
-async fn accept_damage(
+async fn discard_corrupt_parts(
     State(engine): State<Arc<Engine>>,
     unrepairable: Option<UnrepairablePartitions>,
     audit: AuditContext,
@@ -117,8 +113,6 @@ async fn accept_damage(
 #[utoipa::path(
     post,
     path = "/internal/force_flush",
-    operation_id = "force_flush",
-    tag = "storage",
     responses(
         (status = 200, description = "The work is done", body = String),
         (status = 500, description = "The storage engine failed", body = String),
@@ -134,8 +128,6 @@ async fn force_flush(State(engine): State<Arc<Engine>>) -> Response {
 #[utoipa::path(
     post,
     path = "/internal/force_merge",
-    operation_id = "force_merge",
-    tag = "storage",
     responses(
         (status = 200, description = "The work is done", body = String),
         (status = 500, description = "The storage engine failed", body = String),

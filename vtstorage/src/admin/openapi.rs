@@ -12,6 +12,7 @@ use crate::backups::BackupApiDoc;
 use crate::lifecycle::TenantsApiDoc;
 use crate::lifecycle::TieringApiDoc;
 use crate::snapshots::SnapshotApiDoc;
+use common_server::http::openapi::with_tag;
 use common_server::running_queries::queries_openapi;
 use utoipa::OpenApi as _;
 use utoipa::openapi::OpenApi;
@@ -27,17 +28,17 @@ pub(crate) fn cluster_openapi() -> OpenApi {
         .merge_from(StatusApiDoc::openapi())
         .merge_from(InSyncApiDoc::openapi())
         .merge_from(PlannedStopApiDoc::openapi())
-        .merge_from(RebalancingApiDoc::openapi())
+        .merge_from(with_tag(RebalancingApiDoc::openapi(), "membership"))
         .merge_from(VerificationApiDoc::openapi())
 }
 
 /// Describes the routes that both kinds of store serve.
 fn store_openapi() -> OpenApi {
-    InternalApiDoc::openapi()
+    with_tag(InternalApiDoc::openapi(), "storage")
         .merge_from(SettingsApiDoc::openapi())
-        .merge_from(SnapshotApiDoc::openapi())
-        .merge_from(BackupApiDoc::openapi())
-        .merge_from(TenantsApiDoc::openapi())
-        .merge_from(TieringApiDoc::openapi())
+        .merge_from(with_tag(SnapshotApiDoc::openapi(), "snapshots"))
+        .merge_from(with_tag(BackupApiDoc::openapi(), "backups"))
+        .merge_from(with_tag(TenantsApiDoc::openapi(), "settings"))
+        .merge_from(with_tag(TieringApiDoc::openapi(), "tiering"))
         .merge_from(queries_openapi())
 }

@@ -24,7 +24,6 @@ pub(super) struct PlannedStopApiDoc;
 #[utoipa::path(
     post,
     path = "/cluster/prepare_stop",
-    operation_id = "prepare_stop",
     tag = "cluster",
     responses(
         (status = 200, description = "The node may stop", body = AdminEffectResponse),

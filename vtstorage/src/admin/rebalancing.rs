@@ -24,8 +24,8 @@ use common_cluster::{
 };
 use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
 use common_server::api::membership::{
-    ClusterRepairOutcome, ClusterRepairRequest, CommittedCommandResponse, DrainRequest, ForcedRecoveryResponse,
-    NodeAdminOutcome, NodeAdminRequest, NodeSelector, SlotTransferInfo, TransfersResponse,
+    ClusterRepairOutcome, ClusterRepairRequest, CommandResponses, CommittedCommandResponse, DrainRequest,
+    ForcedRecoveryResponse, NodeAdminOutcome, NodeAdminRequest, NodeSelector, SlotTransferInfo, TransfersResponse,
 };
 use common_server::audit::AuditContext;
 use std::collections::BTreeMap;
@@ -42,46 +42,44 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(OpenApi)]
 #[openapi(paths(
-    transfers,
-    pause,
-    resume,
+    list_transfers,
+    pause_transfers,
+    resume_transfers,
     keep_history,
     move_history,
-    reclaim,
-    join,
-    drain,
-    remove,
-    repair
+    reclaim_moved_spans,
+    cancel_drain,
+    drain_node,
+    remove_node,
+    repair_cluster
 ))]
 pub(super) struct RebalancingApiDoc;
 
 /// Returns the routes for transfers and membership changes.
 pub(super) fn rebalancing_router() -> Router<AdminApiState> {
     Router::new()
-        .route("/cluster/transfers", get(transfers))
-        .route("/cluster/transfers/pause", post(pause))
-        .route("/cluster/transfers/resume", post(resume))
+        .route("/cluster/transfers", get(list_transfers))
+        .route("/cluster/transfers/pause", post(pause_transfers))
+        .route("/cluster/transfers/resume", post(resume_transfers))
         .route("/cluster/transfers/keep_history", post(keep_history))
         .route("/cluster/transfers/move_history", post(move_history))
-        .route("/cluster/transfers/reclaim", post(reclaim))
-        .route("/cluster/join", post(join))
-        .route("/cluster/drain", post(drain))
-        .route("/cluster/remove", post(remove))
-        .route("/cluster/repair", post(repair))
+        .route("/cluster/transfers/reclaim", post(reclaim_moved_spans))
+        .route("/cluster/join", post(cancel_drain))
+        .route("/cluster/drain", post(drain_node))
+        .route("/cluster/remove", post(remove_node))
+        .route("/cluster/repair", post(repair_cluster))
 }
 
 /// Returns the progress of rebalancing.
 #[utoipa::path(
     get,
     path = "/cluster/transfers",
-    operation_id = "list_transfers",
-    tag = "membership",
     responses(
         (status = 200, description = "The running and outstanding transfers", body = TransfersResponse),
         (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
     )
 )]
-async fn transfers(State(api): State<AdminApiState>) -> Response {
+async fn list_transfers(State(api): State<AdminApiState>) -> Response {
     let live = api.cluster.live_nodes();
     let replication = api.cluster.replication_status();
     respond_with_state(&api, |state| {
@@ -125,67 +123,27 @@ fn transfer_info(state: &ClusterState, transfer: &SlotTransfer) -> SlotTransferI
 }
 
 /// Pauses rebalancing.
-#[utoipa::path(
-    post,
-    path = "/cluster/transfers/pause",
-    operation_id = "pause_transfers",
-    tag = "membership",
-    responses(
-        (status = 200, description = "The change was committed", body = CommittedCommandResponse),
-        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
-        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
-    )
-)]
-async fn pause(State(api): State<AdminApiState>) -> Response {
+#[utoipa::path(post, path = "/cluster/transfers/pause", responses(CommandResponses))]
+async fn pause_transfers(State(api): State<AdminApiState>) -> Response {
     execute(&api, ClusterCommand::PauseTransfers { paused: true }).await
 }
 
 /// Resumes rebalancing.
-#[utoipa::path(
-    post,
-    path = "/cluster/transfers/resume",
-    operation_id = "resume_transfers",
-    tag = "membership",
-    responses(
-        (status = 200, description = "The change was committed", body = CommittedCommandResponse),
-        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
-        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
-    )
-)]
-async fn resume(State(api): State<AdminApiState>) -> Response {
+#[utoipa::path(post, path = "/cluster/transfers/resume", responses(CommandResponses))]
+async fn resume_transfers(State(api): State<AdminApiState>) -> Response {
     execute(&api, ClusterCommand::PauseTransfers { paused: false }).await
 }
 
 /// Leaves stored spans on their nodes until they expire.
 ///
 /// A new node then receives only new spans. Drains, disk pressure and repairs still move data.
-#[utoipa::path(
-    post,
-    path = "/cluster/transfers/keep_history",
-    operation_id = "keep_history",
-    tag = "membership",
-    responses(
-        (status = 200, description = "The change was committed", body = CommittedCommandResponse),
-        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
-        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
-    )
-)]
+#[utoipa::path(post, path = "/cluster/transfers/keep_history", responses(CommandResponses))]
 async fn keep_history(State(api): State<AdminApiState>) -> Response {
     execute(&api, ClusterCommand::KeepHistory { keep: true }).await
 }
 
 /// Rebalances stored spans, which is the default.
-#[utoipa::path(
-    post,
-    path = "/cluster/transfers/move_history",
-    operation_id = "move_history",
-    tag = "membership",
-    responses(
-        (status = 200, description = "The change was committed", body = CommittedCommandResponse),
-        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
-        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
-    )
-)]
+#[utoipa::path(post, path = "/cluster/transfers/move_history", responses(CommandResponses))]
 async fn move_history(State(api): State<AdminApiState>) -> Response {
     execute(&api, ClusterCommand::KeepHistory { keep: false }).await
 }
@@ -193,18 +151,8 @@ async fn move_history(State(api): State<AdminApiState>) -> Response {
 /// Frees the disk space of spans that have moved to other nodes.
 ///
 /// Each storage node rewrites its blocks in the background, until rebalancing has ended.
-#[utoipa::path(
-    post,
-    path = "/cluster/transfers/reclaim",
-    operation_id = "reclaim_moved_spans",
-    tag = "membership",
-    responses(
-        (status = 200, description = "The change was committed", body = CommittedCommandResponse),
-        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
-        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
-    )
-)]
-async fn reclaim(State(api): State<AdminApiState>) -> Response {
+#[utoipa::path(post, path = "/cluster/transfers/reclaim", responses(CommandResponses))]
+async fn reclaim_moved_spans(State(api): State<AdminApiState>) -> Response {
     let note = "The nodes free the space in the background. See reclaimable_bytes in `vtctl transfers`.";
     execute_all(&api, vec![ClusterCommand::RequestReclaim], Some(note.to_owned())).await
 }
@@ -246,8 +194,6 @@ fn resolve_member(
 #[utoipa::path(
     post,
     path = "/cluster/join",
-    operation_id = "cancel_drain",
-    tag = "membership",
     request_body = NodeSelector,
     responses(
         (status = 200, description = "The change was committed", body = CommittedCommandResponse),
@@ -257,7 +203,11 @@ fn resolve_member(
         (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
     )
 )]
-async fn join(State(api): State<AdminApiState>, audit: AuditContext, selector: JsonRequest<NodeSelector>) -> Response {
+async fn cancel_drain(
+    State(api): State<AdminApiState>,
+    audit: AuditContext,
+    selector: JsonRequest<NodeSelector>,
+) -> Response {
     let own = api.cluster.introduction().member;
     let names_this_node =
         |selector: &Json<NodeSelector>| selector.node == own.addr || selector.node == own.id.to_string();
@@ -304,8 +254,6 @@ async fn rejoin(api: &AdminApiState) -> Response {
 #[utoipa::path(
     post,
     path = "/cluster/drain",
-    operation_id = "drain_node",
-    tag = "membership",
     request_body = DrainRequest,
     responses(
         (status = 200, description = "The change was committed, or the dry run succeeded", body = NodeAdminOutcome),
@@ -315,7 +263,11 @@ async fn rejoin(api: &AdminApiState) -> Response {
         (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
     )
 )]
-async fn drain(State(api): State<AdminApiState>, audit: AuditContext, request: JsonRequest<DrainRequest>) -> Response {
+async fn drain_node(
+    State(api): State<AdminApiState>,
+    audit: AuditContext,
+    request: JsonRequest<DrainRequest>,
+) -> Response {
     let request = match request {
         Ok(Json(request)) => request,
         Err(error) => return error_response(StatusCode::BAD_REQUEST, error.body_text()),
@@ -413,8 +365,6 @@ async fn plan_drain(api: &AdminApiState, nodes: &[NodeId]) -> Result<ClusterComm
 #[utoipa::path(
     post,
     path = "/cluster/remove",
-    operation_id = "remove_node",
-    tag = "membership",
     request_body = NodeAdminRequest,
     responses(
         (status = 200, description = "The change was committed, or the dry run succeeded", body = NodeAdminOutcome),
@@ -424,7 +374,7 @@ async fn plan_drain(api: &AdminApiState, nodes: &[NodeId]) -> Result<ClusterComm
         (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
     )
 )]
-async fn remove(
+async fn remove_node(
     State(api): State<AdminApiState>,
     audit: AuditContext,
     request: JsonRequest<NodeAdminRequest>,
@@ -498,8 +448,6 @@ async fn remove_with_loss(api: &AdminApiState, state: &ClusterState, node: NodeI
 #[utoipa::path(
     post,
     path = "/cluster/repair",
-    operation_id = "repair_cluster",
-    tag = "membership",
     request_body = ClusterRepairRequest,
     responses(
         (status = 200, description = "The request was accepted, or the dry run succeeded", body = ClusterRepairOutcome),
@@ -510,7 +458,7 @@ async fn remove_with_loss(api: &AdminApiState, state: &ClusterState, node: NodeI
         (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
     )
 )]
-async fn repair(
+async fn repair_cluster(
     State(api): State<AdminApiState>,
     audit: AuditContext,
     request: JsonRequest<ClusterRepairRequest>,

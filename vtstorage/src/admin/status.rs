@@ -14,7 +14,7 @@ use super::settings::{SettingsApi, settings_info};
 use super::slow_nodes::slow_node_warnings;
 use super::state::{AdminApiState, respond_with_state};
 use super::trash;
-use super::verification::{verification_info, verification_warnings, verify};
+use super::verification::{verification_info, verification_warnings, verify_replicas};
 use super::weight_warnings::weight_warning;
 use super::zone_risks::ZoneRisks;
 use super::{capacity, pending_changes};
@@ -66,7 +66,7 @@ pub(crate) fn status_router(api: AdminApiState) -> Router {
         .route("/cluster/slots", get(slots))
         .route("/cluster/raft", get(raft))
         .route("/internal/digest", get(digest))
-        .route("/cluster/verify", post(verify))
+        .route("/cluster/verify", post(verify_replicas))
         .route("/cluster/prepare_stop", post(prepare_stop))
         .merge(rebalancing_router())
         .layer(from_fn(count_requests))

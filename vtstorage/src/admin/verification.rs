@@ -16,7 +16,7 @@ use utoipa::OpenApi;
 use vtstorage_raft::{ClusterNode, ProposeError};
 
 #[derive(OpenApi)]
-#[openapi(paths(verify))]
+#[openapi(paths(verify_replicas))]
 pub(super) struct VerificationApiDoc;
 
 /// Starts a comparison of all replicas.
@@ -25,14 +25,13 @@ pub(super) struct VerificationApiDoc;
 #[utoipa::path(
     post,
     path = "/cluster/verify",
-    operation_id = "verify_replicas",
     tag = "cluster",
     responses(
         (status = 200, description = "The verification was requested", body = VerifyResponse),
         (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
     )
 )]
-pub(super) async fn verify(State(api): State<AdminApiState>) -> Response {
+pub(super) async fn verify_replicas(State(api): State<AdminApiState>) -> Response {
     match request_round(&api.cluster).await {
         Ok(round) => json_response(StatusCode::OK, VerifyResponse { round }),
         Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),

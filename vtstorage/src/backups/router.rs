@@ -13,8 +13,8 @@ use axum::{Json, Router};
 use common_server::api::admin::AdminErrorResponse;
 use common_server::api::backups::{
     BackupCommitRequest, BackupDeleteRequest, BackupDeleteResult, BackupInfo, BackupListResult, BackupNameRequest,
-    BackupTakeOverRequest, BackupTakeOverResult, BackupTaskId, BackupTaskStatus, BackupUploadRequest,
-    BackupUploadResult, BackupVerifyResult,
+    BackupTakeOverRequest, BackupTakeOverResult, BackupTaskId, BackupTaskResponses, BackupTaskStatus,
+    BackupUploadRequest, BackupUploadResult, BackupVerifyResult,
 };
 use common_server::audit::AuditContext;
 use common_server::http::count_requests;
@@ -24,7 +24,16 @@ use utoipa::OpenApi;
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(begin, upload, commit, list, verify, delete, take_over, poll_task),
+    paths(
+        begin_backup,
+        upload_backup,
+        commit_backup,
+        list_backups,
+        verify_backup,
+        delete_backups,
+        take_over_backups,
+        poll_backup_task
+    ),
     components(schemas(
         BackupTakeOverResult,
         BackupInfo,
@@ -40,14 +49,14 @@ impl BackupService {
     /// Returns the backup routes.
     pub fn router(self: &Arc<Self>) -> Router {
         Router::new()
-            .route("/internal/backup/begin", post(begin))
-            .route("/internal/backup/upload", post(upload))
-            .route("/internal/backup/commit", post(commit))
-            .route("/internal/backup/list", post(list))
-            .route("/internal/backup/verify", post(verify))
-            .route("/internal/backup/delete", post(delete))
-            .route("/internal/backup/take-over", post(take_over))
-            .route("/internal/backup/task", post(poll_task))
+            .route("/internal/backup/begin", post(begin_backup))
+            .route("/internal/backup/upload", post(upload_backup))
+            .route("/internal/backup/commit", post(commit_backup))
+            .route("/internal/backup/list", post(list_backups))
+            .route("/internal/backup/verify", post(verify_backup))
+            .route("/internal/backup/delete", post(delete_backups))
+            .route("/internal/backup/take-over", post(take_over_backups))
+            .route("/internal/backup/task", post(poll_backup_task))
             .layer(from_fn(count_requests))
             .with_state(self.clone())
     }
@@ -59,15 +68,10 @@ impl BackupService {
 #[utoipa::path(
     post,
     path = "/internal/backup/begin",
-    operation_id = "begin_backup",
-    tag = "backups",
     request_body = BackupNameRequest,
-    responses(
-        (status = 200, description = "The task has started", body = BackupTaskId),
-        (status = 409, description = "The node has no `--backup.url`, or too many tasks", body = AdminErrorResponse),
-    )
+    responses(BackupTaskResponses)
 )]
-async fn begin(
+async fn begin_backup(
     State(service): State<Arc<BackupService>>,
     audit: AuditContext,
     Json(request): Json<BackupNameRequest>,
@@ -84,15 +88,10 @@ async fn begin(
 #[utoipa::path(
     post,
     path = "/internal/backup/upload",
-    operation_id = "upload_backup",
-    tag = "backups",
     request_body = BackupUploadRequest,
-    responses(
-        (status = 200, description = "The task has started", body = BackupTaskId),
-        (status = 409, description = "The node has no `--backup.url`, or too many tasks", body = AdminErrorResponse),
-    )
+    responses(BackupTaskResponses)
 )]
-async fn upload(
+async fn upload_backup(
     State(service): State<Arc<BackupService>>,
     audit: AuditContext,
     Json(request): Json<BackupUploadRequest>,
@@ -109,15 +108,10 @@ async fn upload(
 #[utoipa::path(
     post,
     path = "/internal/backup/commit",
-    operation_id = "commit_backup",
-    tag = "backups",
     request_body = BackupCommitRequest,
-    responses(
-        (status = 200, description = "The task has started", body = BackupTaskId),
-        (status = 409, description = "The node has no `--backup.url`, or too many tasks", body = AdminErrorResponse),
-    )
+    responses(BackupTaskResponses)
 )]
-async fn commit(
+async fn commit_backup(
     State(service): State<Arc<BackupService>>,
     audit: AuditContext,
     Json(request): Json<BackupCommitRequest>,
@@ -134,17 +128,8 @@ async fn commit(
 /// Lists the backups in the backup location.
 ///
 /// The task's result is a `BackupListResult`.
-#[utoipa::path(
-    post,
-    path = "/internal/backup/list",
-    operation_id = "list_backups",
-    tag = "backups",
-    responses(
-        (status = 200, description = "The task has started", body = BackupTaskId),
-        (status = 409, description = "The node has no `--backup.url`, or too many tasks", body = AdminErrorResponse),
-    )
-)]
-async fn list(State(service): State<Arc<BackupService>>, audit: AuditContext) -> Response {
+#[utoipa::path(post, path = "/internal/backup/list", responses(BackupTaskResponses))]
+async fn list_backups(State(service): State<Arc<BackupService>>, audit: AuditContext) -> Response {
     audit.mark_read_only();
     start_task(&service, "list", |service, _| async move { service.list().await })
 }
@@ -155,15 +140,10 @@ async fn list(State(service): State<Arc<BackupService>>, audit: AuditContext) ->
 #[utoipa::path(
     post,
     path = "/internal/backup/verify",
-    operation_id = "verify_backup",
-    tag = "backups",
     request_body = BackupNameRequest,
-    responses(
-        (status = 200, description = "The task has started", body = BackupTaskId),
-        (status = 409, description = "The node has no `--backup.url`, or too many tasks", body = AdminErrorResponse),
-    )
+    responses(BackupTaskResponses)
 )]
-async fn verify(
+async fn verify_backup(
     State(service): State<Arc<BackupService>>,
     audit: AuditContext,
     Json(request): Json<BackupNameRequest>,
@@ -180,15 +160,10 @@ async fn verify(
 #[utoipa::path(
     post,
     path = "/internal/backup/delete",
-    operation_id = "delete_backups",
-    tag = "backups",
     request_body = BackupDeleteRequest,
-    responses(
-        (status = 200, description = "The task has started", body = BackupTaskId),
-        (status = 409, description = "The node has no `--backup.url`, or too many tasks", body = AdminErrorResponse),
-    )
+    responses(BackupTaskResponses)
 )]
-async fn delete(
+async fn delete_backups(
     State(service): State<Arc<BackupService>>,
     audit: AuditContext,
     Json(request): Json<BackupDeleteRequest>,
@@ -210,15 +185,10 @@ async fn delete(
 #[utoipa::path(
     post,
     path = "/internal/backup/take-over",
-    operation_id = "take_over_backups",
-    tag = "backups",
     request_body = BackupTakeOverRequest,
-    responses(
-        (status = 200, description = "The task has started", body = BackupTaskId),
-        (status = 409, description = "The node has no `--backup.url`, or too many tasks", body = AdminErrorResponse),
-    )
+    responses(BackupTaskResponses)
 )]
-async fn take_over(
+async fn take_over_backups(
     State(service): State<Arc<BackupService>>,
     audit: AuditContext,
     Json(request): Json<BackupTakeOverRequest>,
@@ -238,15 +208,13 @@ async fn take_over(
 #[utoipa::path(
     post,
     path = "/internal/backup/task",
-    operation_id = "poll_backup_task",
-    tag = "backups",
     request_body = BackupTaskId,
     responses(
         (status = 200, description = "The task's status", body = BackupTaskStatus),
         (status = 410, description = "The node does not know the task", body = AdminErrorResponse),
     )
 )]
-async fn poll_task(
+async fn poll_backup_task(
     State(service): State<Arc<BackupService>>,
     audit: AuditContext,
     Json(request): Json<BackupTaskId>,

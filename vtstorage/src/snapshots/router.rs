@@ -41,16 +41,16 @@ impl BackupParams {
 }
 
 #[derive(OpenApi)]
-#[openapi(paths(prepare, create, list, delete))]
+#[openapi(paths(prepare_snapshot, create, list_snapshots, delete_snapshot))]
 pub(crate) struct SnapshotApiDoc;
 
 /// Returns the snapshot routes.
 pub fn snapshot_router(snapshots: Arc<SnapshotManager>) -> Router {
     Router::new()
-        .route("/internal/snapshot/prepare", post(prepare))
+        .route("/internal/snapshot/prepare", post(prepare_snapshot))
         .route("/internal/snapshot/create", post(create))
-        .route("/internal/snapshot/list", post(list))
-        .route("/internal/snapshot/delete", post(delete))
+        .route("/internal/snapshot/list", post(list_snapshots))
+        .route("/internal/snapshot/delete", post(delete_snapshot))
         .layer(from_fn(count_requests))
         .with_state(snapshots)
 }
@@ -61,8 +61,6 @@ pub fn snapshot_router(snapshots: Arc<SnapshotManager>) -> Router {
 #[utoipa::path(
     post,
     path = "/internal/snapshot/prepare",
-    operation_id = "prepare_snapshot",
-    tag = "snapshots",
     params(
         ("name" = String, Query, description = "The snapshot's name"),
         ("backup_id" = String, Query, description = "Shared by all snapshots of one backup"),
@@ -72,7 +70,7 @@ pub fn snapshot_router(snapshots: Arc<SnapshotManager>) -> Router {
         (status = 400, description = "The name or the backup id is invalid", body = AdminErrorResponse),
     )
 )]
-async fn prepare(
+async fn prepare_snapshot(
     State(snapshots): State<Arc<SnapshotManager>>,
     audit: AuditContext,
     Query(params): Query<BackupParams>,
@@ -91,7 +89,6 @@ async fn prepare(
     post,
     path = "/internal/snapshot/create",
     operation_id = "create_snapshot",
-    tag = "snapshots",
     params(
         ("name" = Option<String>, Query, description = "The snapshot's name. Required with `backup_id`"),
         ("backup_id" = Option<String>, Query, description = "The id with which the snapshot was prepared"),
@@ -129,14 +126,12 @@ async fn create_snapshot(snapshots: &SnapshotManager, params: BackupParams) -> R
 #[utoipa::path(
     post,
     path = "/internal/snapshot/list",
-    operation_id = "list_snapshots",
-    tag = "snapshots",
     responses(
         (status = 200, description = "The snapshots", body = SnapshotListResponse),
         (status = 500, description = "The disk or the storage engine failed", body = AdminErrorResponse),
     )
 )]
-async fn list(State(snapshots): State<Arc<SnapshotManager>>, audit: AuditContext) -> Response {
+async fn list_snapshots(State(snapshots): State<Arc<SnapshotManager>>, audit: AuditContext) -> Response {
     audit.mark_read_only();
     let manifests = snapshots.list().await;
     snapshot_response(manifests.map(|manifests| SnapshotListResponse {
@@ -148,8 +143,6 @@ async fn list(State(snapshots): State<Arc<SnapshotManager>>, audit: AuditContext
 #[utoipa::path(
     post,
     path = "/internal/snapshot/delete",
-    operation_id = "delete_snapshot",
-    tag = "snapshots",
     params(
         ("name" = String, Query, description = "The snapshot's name"),
     ),
@@ -160,7 +153,7 @@ async fn list(State(snapshots): State<Arc<SnapshotManager>>, audit: AuditContext
         (status = 500, description = "The disk or the storage engine failed", body = AdminErrorResponse),
     )
 )]
-async fn delete(
+async fn delete_snapshot(
     State(snapshots): State<Arc<SnapshotManager>>,
     audit: AuditContext,
     Query(params): Query<SnapshotNameParams>,

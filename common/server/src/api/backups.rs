@@ -1,8 +1,9 @@
 //! Requests and responses of `/internal/backup/…`. Each operation runs as a task, whose result the client polls.
 
+use super::admin::AdminErrorResponse;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use utoipa::ToSchema;
+use utoipa::{IntoResponses, ToSchema};
 
 /// The prefix of the snapshots from which backups are uploaded. Nodes delete abandoned snapshots with this prefix.
 pub const BACKUP_SNAPSHOT_PREFIX: &str = "vtctl-backup-";
@@ -69,6 +70,17 @@ pub struct BackupTakeOverRequest {
 #[serde(deny_unknown_fields)]
 pub struct BackupTaskId {
     pub task: String,
+}
+
+/// Describes the responses of the routes that start a task.
+#[derive(IntoResponses)]
+pub enum BackupTaskResponses {
+    /// The task has started
+    #[response(status = 200)]
+    Started(BackupTaskId),
+    /// The node has no `--backup.url`, or too many tasks
+    #[response(status = 409)]
+    Rejected(AdminErrorResponse),
 }
 
 /// The state of a task. It has ended if `result` or `error` is set.

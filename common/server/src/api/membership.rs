@@ -1,9 +1,9 @@
 //! Requests and responses for rebalancing, and for adding, draining, removing or replacing a storage node.
 
-use super::admin::AdminEffectResponse;
+use super::admin::{AdminEffectResponse, AdminErrorResponse};
 use super::cluster_status::{RebalancingProgress, ReplicationSummary};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use utoipa::{IntoResponses, ToSchema};
 
 /// The progress of rebalancing.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
@@ -109,6 +109,20 @@ pub struct CommittedCommandResponse {
     /// What happens next, if the request has follow-up work.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
+}
+
+/// Describes the responses of the routes that commit a command without parameters.
+#[derive(IntoResponses)]
+pub enum CommandResponses {
+    /// The change was committed
+    #[response(status = 200)]
+    Committed(CommittedCommandResponse),
+    /// The cluster rejected the change
+    #[response(status = 409)]
+    Rejected(AdminErrorResponse),
+    /// Not applied, or the outcome is unknown
+    #[response(status = 503)]
+    Unavailable(AdminErrorResponse),
 }
 
 /// The response to an accepted forced recovery.

@@ -19,7 +19,7 @@ mod known_apis;
 mod lifecycle;
 mod limits;
 mod listen;
-mod openapi;
+pub mod openapi;
 mod operational;
 mod path;
 mod path_hints;

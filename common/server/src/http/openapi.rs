@@ -65,12 +65,9 @@ pub(crate) fn openapi_router(app: &str, routes: OpenApi) -> Router {
 
 fn build_document(app: &str, routes: OpenApi) -> OpenApi {
     let mut document = routes
-        .merge_from(OperationalApiDoc::openapi())
+        .merge_from(with_tag(OperationalApiDoc::openapi(), "process"))
         .merge_from(DocumentApiDoc::openapi());
-    for path in document.paths.paths.values_mut() {
-        let operations = [&mut path.get, &mut path.post, &mut path.put, &mut path.delete];
-        operations.into_iter().flatten().for_each(add_shared_errors);
-    }
+    operations(&mut document).for_each(add_shared_errors);
     document.info = Info::new(format!("{app} HTTP API"), env!("CARGO_PKG_VERSION").to_owned());
     document.info.description = Some(API_DESCRIPTION.to_owned());
     // A URL relative to the document stays correct under `--http.pathPrefix` and behind a proxy.
@@ -87,6 +84,21 @@ fn build_document(app: &str, routes: OpenApi) -> OpenApi {
     }
     document.security = Some(requirements);
     document
+}
+
+/// Iterates over the operations of all paths.
+pub fn operations(routes: &mut OpenApi) -> impl Iterator<Item = &mut Operation> {
+    let paths = routes.paths.paths.values_mut();
+    let methods = paths.flat_map(|path| [&mut path.get, &mut path.post, &mut path.put, &mut path.delete]);
+    methods.flatten()
+}
+
+/// Lists all operations of `routes` under `tag`.
+pub fn with_tag(mut routes: OpenApi, tag: &str) -> OpenApi {
+    for operation in operations(&mut routes) {
+        operation.tags = Some(vec![tag.to_owned()]);
+    }
+    routes
 }
 
 /// Adds the errors of middleware and extractors, which the handlers' annotations do not list. They are plain text, or
@@ -128,7 +140,6 @@ fn add_rejection_bodies(response: &mut ApiResponse) {
 #[utoipa::path(
     get,
     path = "/openapi.json",
-    operation_id = "get_openapi",
     tag = "process",
     responses((status = 200, description = "The OpenAPI document", body = Object))
 )]

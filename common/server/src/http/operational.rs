@@ -39,16 +39,16 @@ pub const OPERATIONAL_REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
 ];
 
 #[derive(OpenApi)]
-#[openapi(paths(health, healthy, ready, ping, metrics, flags))]
+#[openapi(paths(get_health, get_liveness, get_readiness, ping, get_metrics, get_flags))]
 pub(super) struct OperationalApiDoc;
 
 /// Routes for `/health`, `/-/healthy`, `/-/ready` and `/ping`. Every listener serves them, because probes may be
 /// pointed at any port.
 pub fn health_router(operational: OperationalState) -> Router {
     Router::new()
-        .route("/health", get(health))
-        .route("/-/healthy", get(healthy))
-        .route("/-/ready", get(ready))
+        .route("/health", get(get_health))
+        .route("/-/healthy", get(get_liveness))
+        .route("/-/ready", get(get_readiness))
         .route("/ping", get(ping).head(ping))
         .layer(from_fn(super::count_requests))
         .with_state(operational)
@@ -57,8 +57,8 @@ pub fn health_router(operational: OperationalState) -> Router {
 /// The health routes plus `/metrics`, `/flags` and `/robots.txt`.
 pub fn operational_router(operational: OperationalState) -> Router {
     Router::new()
-        .route("/metrics", get(metrics))
-        .route("/flags", get(flags))
+        .route("/metrics", get(get_metrics))
+        .route("/flags", get(get_flags))
         .route("/robots.txt", get("User-agent: *\nDisallow: /\n"))
         .layer(from_fn(super::count_requests))
         .with_state(operational.clone())
@@ -71,14 +71,12 @@ pub fn operational_router(operational: OperationalState) -> Router {
 #[utoipa::path(
     get,
     path = "/health",
-    operation_id = "get_health",
-    tag = "process",
     responses(
         (status = 200, description = "The process is serving", body = String),
         (status = 503, description = "The process is starting or shutting down", body = String),
     )
 )]
-async fn health(State(operational): State<OperationalState>) -> Response {
+async fn get_health(State(operational): State<OperationalState>) -> Response {
     match operational.lifecycle.phase() {
         ServerPhase::Starting => (StatusCode::SERVICE_UNAVAILABLE, "starting\n").into_response(),
         ServerPhase::Serving => "OK".into_response(),
@@ -92,13 +90,11 @@ async fn health(State(operational): State<OperationalState>) -> Response {
 #[utoipa::path(
     get,
     path = "/-/healthy",
-    operation_id = "get_liveness",
-    tag = "process",
     responses(
         (status = 200, description = "The process is running", body = String),
     )
 )]
-async fn healthy() -> &'static str {
+async fn get_liveness() -> &'static str {
     "OK"
 }
 
@@ -109,19 +105,17 @@ async fn healthy() -> &'static str {
 #[utoipa::path(
     get,
     path = "/-/ready",
-    operation_id = "get_readiness",
-    tag = "process",
     responses(
         (status = 200, description = "The process is ready", body = String),
         (status = 503, description = "The reason why the process is not ready", body = String),
     )
 )]
-async fn ready(operational: State<OperationalState>) -> Response {
+async fn get_readiness(operational: State<OperationalState>) -> Response {
     match operational.lifecycle.not_ready_reason() {
         Some(reason) if operational.lifecycle.phase() == ServerPhase::Serving => {
             (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")).into_response()
         }
-        _ => health(operational).await,
+        _ => get_health(operational).await,
     }
 }
 
@@ -129,8 +123,6 @@ async fn ready(operational: State<OperationalState>) -> Response {
 #[utoipa::path(
     get,
     path = "/ping",
-    operation_id = "ping",
-    tag = "process",
     params(
         ("verbose" = Option<bool>, Query, description = "Respond with 200 instead of 204"),
     ),
@@ -150,13 +142,14 @@ async fn ping(RawQuery(query): RawQuery) -> StatusCode {
 #[utoipa::path(
     get,
     path = "/metrics",
-    operation_id = "get_metrics",
-    tag = "process",
     responses(
         (status = 200, description = "Metrics in the Prometheus text format", body = String),
     )
 )]
-async fn metrics(State(operational): State<OperationalState>, user: Option<Extension<Principal>>) -> impl IntoResponse {
+async fn get_metrics(
+    State(operational): State<OperationalState>,
+    user: Option<Extension<Principal>>,
+) -> impl IntoResponse {
     let mut metrics = operational.metrics.render();
     if operational.has_users && user.is_none() {
         metrics = public_metrics::coarsen(&metrics);
@@ -171,12 +164,10 @@ async fn metrics(State(operational): State<OperationalState>, user: Option<Exten
 #[utoipa::path(
     get,
     path = "/flags",
-    operation_id = "get_flags",
-    tag = "process",
     responses(
         (status = 200, description = "One flag per line, with secrets redacted", body = String),
     )
 )]
-async fn flags(State(operational): State<OperationalState>) -> String {
+async fn get_flags(State(operational): State<OperationalState>) -> String {
     operational.flags.render()
 }

@@ -15,14 +15,14 @@ use std::sync::Arc;
 use utoipa::OpenApi;
 
 #[derive(OpenApi)]
-#[openapi(paths(list, cancel))]
+#[openapi(paths(list_running_queries, cancel_query))]
 struct QueriesApiDoc;
 
 /// `GET /internal/queries` lists the running queries. `POST /internal/queries/end` with `{"id": 7}` cancels one.
 pub fn queries_router(queries: Arc<RunningQueries>) -> Router {
     Router::new()
-        .route("/internal/queries", get(list))
-        .route("/internal/queries/end", post(cancel))
+        .route("/internal/queries", get(list_running_queries))
+        .route("/internal/queries/end", post(cancel_query))
         .layer(from_fn(count_requests))
         .with_state(queries)
 }
@@ -38,13 +38,15 @@ pub fn queries_openapi() -> utoipa::openapi::OpenApi {
 #[utoipa::path(
     get,
     path = "/internal/queries",
-    operation_id = "list_running_queries",
     tag = "queries",
     responses(
         (status = 200, description = "The running queries", body = RunningQueriesResponse),
     )
 )]
-async fn list(State(queries): State<Arc<RunningQueries>>, scope: AdminScope) -> Json<RunningQueriesResponse> {
+async fn list_running_queries(
+    State(queries): State<Arc<RunningQueries>>,
+    scope: AdminScope,
+) -> Json<RunningQueriesResponse> {
     Json(RunningQueriesResponse {
         queries: queries.list_in(|tenant| scope.includes(tenant)),
     })
@@ -56,7 +58,6 @@ async fn list(State(queries): State<Arc<RunningQueries>>, scope: AdminScope) -> 
 #[utoipa::path(
     post,
     path = "/internal/queries/end",
-    operation_id = "cancel_query",
     tag = "queries",
     request_body = CancelQueryRequest,
     responses(
@@ -65,7 +66,7 @@ async fn list(State(queries): State<Arc<RunningQueries>>, scope: AdminScope) -> 
         (status = 404, description = "The query is not running on this process", body = String),
     )
 )]
-async fn cancel(
+async fn cancel_query(
     State(queries): State<Arc<RunningQueries>>,
     scope: AdminScope,
     audit: AuditContext,

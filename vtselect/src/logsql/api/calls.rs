@@ -17,7 +17,7 @@ use crate::logsql::run::LogsqlEngine;
 use vtselect_findings::service_graph_neighborhood;
 use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::ExecError;
-use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
+use vtselect_runner::http::openapi::{PartialResponseParam, TenantHeaders};
 
 /// Default and maximum number of hops that are followed from a service.
 const DEFAULT_DEPTH: u64 = 1;
@@ -83,8 +83,6 @@ struct UnansweredCallsJson<'e> {
 #[utoipa::path(
     method(get, post),
     path = "/select/logsql/calls",
-    operation_id = "get_service_graph",
-    tag = "findings",
     params(
         TenantHeaders,
         LogsqlFilterParams,
@@ -92,12 +90,9 @@ struct UnansweredCallsJson<'e> {
         ("service" = Option<String>, Query, description = "Only calls upstream or downstream of this service."),
         ("depth" = Option<u64>, Query, maximum = 10, description = "Number of hops from `service`. Default: 1."),
     ),
-    responses(
-        (status = 200, description = "The edges of the graph.", body = ServiceCallsResponse),
-        PlainTextErrors,
-    )
+    responses((status = 200, description = "The edges of the graph.", body = ServiceCallsResponse))
 )]
-pub(super) async fn calls(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
+pub(super) async fn get_service_graph(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     respond(&api, request)
         .await
         .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
@@ -244,7 +239,7 @@ mod tests {
             pool,
         );
         let api = Arc::new(LogsqlApi::new(Arc::new(runner)));
-        let response = calls(State(api), Request::get("/?query=*").body(Body::empty()).unwrap()).await;
+        let response = get_service_graph(State(api), Request::get("/?query=*").body(Body::empty()).unwrap()).await;
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
         let body = String::from_utf8_lossy(&body);
         assert!(body.contains(r#""connection":"from_outside","calls":1,"#), "{body}");

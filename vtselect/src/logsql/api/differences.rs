@@ -22,7 +22,7 @@ use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::ExecError;
 use vtselect_logsql::fields::column_name;
 use vtselect_logsql::{ParseContext, parse_user_query};
-use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
+use vtselect_runner::http::openapi::{PartialResponseParam, TenantHeaders};
 use vtselect_runner::query::differences::{FieldDifferences, SpanSetComparison, SpanSetCounts, ValueDifference};
 
 /// Default number of values per field.
@@ -105,8 +105,6 @@ pub(super) struct SpanSelection {
 #[utoipa::path(
     method(get, post),
     path = "/select/logsql/differences",
-    operation_id = "compare_span_sets",
-    tag = "findings",
     params(
         TenantHeaders,
         LogsqlFilterParams,
@@ -118,12 +116,9 @@ pub(super) struct SpanSelection {
         ("max_blocks" = Option<u64>, Query, description = "Compares a sample from about this many blocks of spans, such as 48. \
             Default: all spans."),
     ),
-    responses(
-        (status = 200, description = "The overrepresented values.", body = DifferencesResponse),
-        PlainTextErrors,
-    )
+    responses((status = 200, description = "The overrepresented values.", body = DifferencesResponse))
 )]
-pub(super) async fn differences(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
+pub(super) async fn compare_span_sets(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     respond(&api, request)
         .await
         .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))

@@ -29,7 +29,7 @@ use vtselect_findings::{
 use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::ExecError;
 use vtselect_runner::http::ResponseWriter;
-use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
+use vtselect_runner::http::openapi::{PartialResponseParam, TenantHeaders};
 
 /// Length of the time range if the request has no `start`.
 const DEFAULT_RANGE: Duration = Duration::from_secs(3600);
@@ -164,20 +164,15 @@ fn parse_choice<T: Copy>(args: &LogsqlArgs, name: &str, choices: &[(&str, T)]) -
 #[utoipa::path(
     method(get, post),
     path = "/select/logsql/findings",
-    operation_id = "list_anomalies",
-    tag = "findings",
     params(
         TenantHeaders,
         LogsqlFilterParams,
         PartialResponseParam,
         ("depth" = Option<String>, Query, description = "`full` (default), or `first` for a quick check."),
     ),
-    responses(
-        (status = 200, description = "The anomalies.", body = AnomaliesResponse),
-        PlainTextErrors,
-    )
+    responses((status = 200, description = "The anomalies.", body = AnomaliesResponse))
 )]
-pub(super) async fn anomalies(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
+pub(super) async fn list_anomalies(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     let parse_args = |args: &LogsqlArgs| {
         parse_choice(
             args,
@@ -198,20 +193,15 @@ pub(super) async fn anomalies(State(api): State<Arc<LogsqlApi>>, request: Reques
 #[utoipa::path(
     method(get, post),
     path = "/select/logsql/marks",
-    operation_id = "list_chart_annotations",
-    tag = "findings",
     params(
         TenantHeaders,
         LogsqlFilterParams,
         PartialResponseParam,
         ("of" = Option<String>, Query, description = "`all` (default), `jumps` (anomalies) or `versions`."),
     ),
-    responses(
-        (status = 200, description = "The annotations.", body = ChartAnnotationsResponse),
-        PlainTextErrors,
-    )
+    responses((status = 200, description = "The annotations.", body = ChartAnnotationsResponse))
 )]
-pub(super) async fn marks(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
+pub(super) async fn list_chart_annotations(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     const MARK_KINDS: [(&str, (bool, bool)); 3] = [
         ("all", (true, true)),
         ("jumps", (true, false)),
@@ -280,15 +270,10 @@ fn mark_kind(symptom: AnomalySymptom) -> Option<&'static str> {
 #[utoipa::path(
     method(get, post),
     path = "/select/logsql/errors",
-    operation_id = "list_error_groups",
-    tag = "findings",
     params(TenantHeaders, LogsqlFilterParams, PartialResponseParam),
-    responses(
-        (status = 200, description = "The error groups.", body = ErrorGroupsResponse),
-        PlainTextErrors,
-    )
+    responses((status = 200, description = "The error groups.", body = ErrorGroupsResponse))
 )]
-pub(super) async fn errors(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
+pub(super) async fn list_error_groups(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     let parse_args = |_: &LogsqlArgs| Ok(());
     respond(&api, request, parse_args, |&AnalysisScope { reader, range, .. }, ()| {
         let query = ErrorSummaryQuery {
@@ -307,15 +292,10 @@ pub(super) async fn errors(State(api): State<Arc<LogsqlApi>>, request: Request) 
 #[utoipa::path(
     method(get, post),
     path = "/select/logsql/trace_differences",
-    operation_id = "compare_trace_sets",
-    tag = "findings",
     params(TenantHeaders, LogsqlFilterParams, PartialResponseParam, SpanSelectionParams),
-    responses(
-        (status = 200, description = "The overrepresented values.", body = TraceDifferencesResponse),
-        PlainTextErrors,
-    )
+    responses((status = 200, description = "The overrepresented values.", body = TraceDifferencesResponse))
 )]
-pub(super) async fn trace_differences(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
+pub(super) async fn compare_trace_sets(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     respond(
         &api,
         request,
@@ -335,8 +315,6 @@ pub(super) async fn trace_differences(State(api): State<Arc<LogsqlApi>>, request
 #[utoipa::path(
     method(get, post),
     path = "/select/logsql/time_goes",
-    operation_id = "get_time_breakdown",
-    tag = "findings",
     params(
         TenantHeaders,
         LogsqlFilterParams,
@@ -344,12 +322,9 @@ pub(super) async fn trace_differences(State(api): State<Arc<LogsqlApi>>, request
         ("selection" = Option<String>, Query, description = "A LogsQL filter that selects the traces to analyze."),
         ("order" = Option<String>, Query, description = "The sort order of traces: `newest` (default) or `slowest`."),
     ),
-    responses(
-        (status = 200, description = "The time per operation.", body = TimeBreakdownResponse),
-        PlainTextErrors,
-    )
+    responses((status = 200, description = "The time per operation.", body = TimeBreakdownResponse))
 )]
-pub(super) async fn time_breakdown(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
+pub(super) async fn get_time_breakdown(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     let parse_args = |args: &LogsqlArgs| {
         let selection = args.get("selection").map(|text| parse_selection(args, text));
         Ok((selection.transpose()?, parse_order(args)?))

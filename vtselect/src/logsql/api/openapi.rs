@@ -9,15 +9,15 @@ use utoipa::{Modify, OpenApi};
 #[derive(OpenApi)]
 #[openapi(
     paths(
-        calls::calls,
-        differences::differences,
-        findings::anomalies,
-        findings::errors,
-        findings::marks,
-        findings::time_breakdown,
-        findings::trace_differences,
-        traces::traces,
-        verdict::verdict,
+        calls::get_service_graph,
+        differences::compare_span_sets,
+        findings::list_anomalies,
+        findings::list_error_groups,
+        findings::list_chart_annotations,
+        findings::get_time_breakdown,
+        findings::compare_trace_sets,
+        traces::list_traces,
+        verdict::compare_versions,
     ),
     modifiers(&PostAsForm),
     tags((name = "findings", description = "Analyses of the spans that match a LogsQL filter. Requires the `select` permission."))

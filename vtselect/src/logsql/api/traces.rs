@@ -23,7 +23,7 @@ use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::{ExecError, RowBlock};
 use vtselect_logsql::plan::{NeededFields, RowLayout};
 use vtselect_runner::http::ResponseWriter;
-use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
+use vtselect_runner::http::openapi::{PartialResponseParam, TenantHeaders};
 use vtselect_runner::query::ResultKind;
 
 /// Default number of traces per page.
@@ -33,8 +33,6 @@ const DEFAULT_LIMIT: usize = 50;
 #[utoipa::path(
     method(get, post),
     path = "/select/logsql/traces",
-    operation_id = "list_traces",
-    tag = "findings",
     params(
         TenantHeaders,
         LogsqlFilterParams,
@@ -45,12 +43,9 @@ const DEFAULT_LIMIT: usize = 50;
         ("column" = Option<Vec<String>>, Query, description = "Fields of the matching span to return."),
         ("overlap" = Option<bool>, Query, description = "Also match spans still running at `start`. Default: true."),
     ),
-    responses(
-        (status = 200, description = "One page of traces.", body = TraceListPage),
-        PlainTextErrors,
-    )
+    responses((status = 200, description = "One page of traces.", body = TraceListPage))
 )]
-pub(super) async fn traces(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
+pub(super) async fn list_traces(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     respond(&api, request)
         .await
         .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))

@@ -13,7 +13,7 @@ use super::error::LogsqlApiError;
 use super::findings::respond_to_args;
 use super::findings_json::timestamp_string;
 use vtselect_findings::{ComparedVersion, MeasureComparison, VersionQuery, VersionReport};
-use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
+use vtselect_runner::http::openapi::{PartialResponseParam, TenantHeaders};
 
 /// Other parameters are rejected, because ignoring a misspelled one could pass a bad deployment.
 const KNOWN_PARAMS: [&str; 19] = [
@@ -90,8 +90,6 @@ struct MeasureComparisonJson {
 #[utoipa::path(
     method(get, post),
     path = "/select/logsql/verdict",
-    operation_id = "compare_versions",
-    tag = "findings",
     params(
         TenantHeaders,
         LogsqlFilterParams,
@@ -103,12 +101,9 @@ struct MeasureComparisonJson {
         ("warmup" = Option<String>, Query, description = "The time after the new version's first request that is not judged. Default: `2m`."),
         ("max_wait" = Option<String>, Query, description = "The time after the new version's first request in which the verdict waits for unseen operations. Default: `15m`."),
     ),
-    responses(
-        (status = 200, description = "The verdict.", body = VerdictResponse),
-        PlainTextErrors,
-    )
+    responses((status = 200, description = "The verdict.", body = VerdictResponse))
 )]
-pub(super) async fn verdict(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
+pub(super) async fn compare_versions(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     let args = read_args(request).await;
     respond_to_args(&api, args, parse_query, |scope, query| {
         let report = vtselect_findings::compare_versions(scope.reader, scope.range, &query)?;

@@ -21,14 +21,14 @@ use request::PreviewRequest;
 use std::sync::Arc;
 use utoipa::OpenApi;
 use vtselect_runner::http::UrlParams;
-use vtselect_runner::http::openapi::{PlainTextErrors, TenantHeaders};
+use vtselect_runner::http::openapi::TenantHeaders;
 use vtselect_runner::query::QueryRunner;
 
 type PreviewApiError = QueryApiError<PlainTextFormat>;
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(preview),
+    paths(preview_alerts),
     tags((
         name = "alerts",
         description = "A preview of the notifier's alerts. Requires the `select` permission."
@@ -47,7 +47,7 @@ pub(crate) fn preview_router(config: &NotifierConfig, runner: Arc<QueryRunner>) 
         runner,
     };
     Router::new()
-        .route("/select/alerts/preview", get(preview))
+        .route("/select/alerts/preview", get(preview_alerts))
         .with_state(Arc::new(api))
 }
 
@@ -57,8 +57,6 @@ pub(crate) fn preview_router(config: &NotifierConfig, runner: Arc<QueryRunner>) 
 #[utoipa::path(
     get,
     path = "/select/alerts/preview",
-    operation_id = "preview_alerts",
-    tag = "alerts",
     params(
         TenantHeaders,
         ("start" = String, Query, description = "A date, RFC 3339, Unix seconds, or `now-1h`."),
@@ -71,10 +69,9 @@ pub(crate) fn preview_router(config: &NotifierConfig, runner: Arc<QueryRunner>) 
     ),
     responses(
         (status = 200, description = "One JSON object per line. A complete response ends with `totals`.", body = AlertPreviewLine, content_type = "application/x-ndjson"),
-        PlainTextErrors,
     )
 )]
-async fn preview(State(api): State<Arc<PreviewApi>>, request: Request) -> Result<Response, PreviewApiError> {
+async fn preview_alerts(State(api): State<Arc<PreviewApi>>, request: Request) -> Result<Response, PreviewApiError> {
     let (head, _) = request.into_parts();
     let tenant = tenant_from_headers(&head.headers).map_err(|error| PreviewApiError::bad_request(error.to_string()))?;
     let caller = QueryCaller::from_extensions(&head.extensions);

@@ -34,14 +34,14 @@ const DELETION_WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(OpenApi)]
-#[openapi(paths(handle_list, handle_change))]
+#[openapi(paths(list_tenant_policies, change_tenant_policy))]
 pub(crate) struct TenantsApiDoc;
 
 impl TenantPolicyService {
     /// Returns the route for `/cluster/tenants`.
     pub(crate) fn router(&self) -> Router {
         Router::new()
-            .route("/cluster/tenants", get(handle_list).post(handle_change))
+            .route("/cluster/tenants", get(list_tenant_policies).post(change_tenant_policy))
             .layer(from_fn(count_requests))
             .with_state(self.clone())
     }
@@ -301,14 +301,12 @@ async fn execute(
 #[utoipa::path(
     get,
     path = "/cluster/tenants",
-    operation_id = "list_tenant_policies",
-    tag = "settings",
     responses(
         (status = 200, description = "The tenants", body = TenantPoliciesResponse),
         (status = 503, description = "The settings or the usage are unavailable", body = AdminErrorResponse),
     )
 )]
-async fn handle_list(State(service): State<TenantPolicyService>, scope: AdminScope) -> Response {
+async fn list_tenant_policies(State(service): State<TenantPolicyService>, scope: AdminScope) -> Response {
     match service.list_tenants(&scope).await {
         Ok(listing) => json_response(StatusCode::OK, listing),
         Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
@@ -322,8 +320,6 @@ async fn handle_list(State(service): State<TenantPolicyService>, scope: AdminSco
 #[utoipa::path(
     post,
     path = "/cluster/tenants",
-    operation_id = "change_tenant_policy",
-    tag = "settings",
     request_body = TenantPolicyRequest,
     responses(
         (status = 200, description = "The change was applied, or the dry run succeeded", body = TenantPolicyOutcome),
@@ -340,7 +336,7 @@ async fn handle_list(State(service): State<TenantPolicyService>, scope: AdminSco
         ),
     )
 )]
-async fn handle_change(
+async fn change_tenant_policy(
     State(service): State<TenantPolicyService>,
     scope: AdminScope,
     audit: AuditContext,

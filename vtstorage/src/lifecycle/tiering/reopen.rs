@@ -33,8 +33,6 @@ fn to_reopening(request: &ReopenRequest, snapshot: &TieringSnapshot) -> Result<P
 #[utoipa::path(
     post,
     path = "/cluster/reopen",
-    operation_id = "reopen_partitions",
-    tag = "tiering",
     request_body = ReopenRequest,
     responses(
         (status = 200, description = "The effect", body = AdminEffectResponse),
@@ -43,7 +41,7 @@ fn to_reopening(request: &ReopenRequest, snapshot: &TieringSnapshot) -> Result<P
         (status = 503, description = "The change could not be committed", body = AdminErrorResponse),
     )
 )]
-pub(super) async fn handle_reopen(
+pub(super) async fn reopen_partitions(
     State(service): State<Arc<TieringService>>,
     audit: AuditContext,
     request: Result<Json<ReopenRequest>, JsonRejection>,

@@ -47,8 +47,6 @@ struct PartitionLoss {
 #[utoipa::path(
     post,
     path = "/cluster/bucket/repair",
-    operation_id = "repair_bucket",
-    tag = "tiering",
     request_body = BucketActionRequest,
     responses(
         (status = 200, description = "The effect", body = AdminEffectResponse),
@@ -57,7 +55,7 @@ struct PartitionLoss {
         (status = 503, description = "The bucket or the cluster is unavailable", body = AdminErrorResponse),
     )
 )]
-pub(super) async fn handle_repair(
+pub(super) async fn repair_bucket(
     State(service): State<Arc<TieringService>>,
     audit: AuditContext,
     request: Result<Json<BucketActionRequest>, JsonRejection>,
@@ -76,8 +74,6 @@ pub(super) async fn handle_repair(
 #[utoipa::path(
     post,
     path = "/cluster/bucket",
-    operation_id = "discard_lost_objects",
-    tag = "tiering",
     request_body = BucketDiscardRequest,
     responses(
         (status = 200, description = "The effect", body = AdminEffectResponse),
@@ -87,7 +83,7 @@ pub(super) async fn handle_repair(
         (status = 503, description = "The bucket or the cluster is unavailable", body = AdminErrorResponse),
     )
 )]
-pub(super) async fn handle_discard(
+pub(super) async fn discard_lost_objects(
     State(service): State<Arc<TieringService>>,
     audit: AuditContext,
     request: Result<Json<BucketDiscardRequest>, JsonRejection>,

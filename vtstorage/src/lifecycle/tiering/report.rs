@@ -31,11 +31,11 @@ const MIN_USEFUL_COLD_DAYS: u32 = 2;
 
 #[derive(OpenApi)]
 #[openapi(paths(
-    handle_status,
-    repair::handle_discard,
-    repair::handle_repair,
-    take_over::handle_takeover,
-    reopen::handle_reopen
+    get_bucket_status,
+    repair::discard_lost_objects,
+    repair::repair_bucket,
+    take_over::take_over_bucket_folders,
+    reopen::reopen_partitions
 ))]
 pub(crate) struct TieringApiDoc;
 
@@ -43,10 +43,13 @@ impl TieringService {
     /// Returns the routes for `/cluster/bucket`, the paths below it, and `/cluster/reopen`.
     pub fn router(self: &Arc<Self>) -> Router {
         Router::new()
-            .route("/cluster/bucket", get(handle_status).post(repair::handle_discard))
-            .route("/cluster/bucket/repair", post(repair::handle_repair))
-            .route("/cluster/bucket/take-over", post(take_over::handle_takeover))
-            .route("/cluster/reopen", post(reopen::handle_reopen))
+            .route(
+                "/cluster/bucket",
+                get(get_bucket_status).post(repair::discard_lost_objects),
+            )
+            .route("/cluster/bucket/repair", post(repair::repair_bucket))
+            .route("/cluster/bucket/take-over", post(take_over::take_over_bucket_folders))
+            .route("/cluster/reopen", post(reopen::reopen_partitions))
             .layer(from_fn(count_requests))
             .with_state(self.clone())
     }
@@ -256,8 +259,6 @@ impl TieringService {
 #[utoipa::path(
     get,
     path = "/cluster/bucket",
-    operation_id = "get_bucket_status",
-    tag = "tiering",
     responses(
         (
             status = 200,
@@ -266,7 +267,7 @@ impl TieringService {
         ),
     )
 )]
-async fn handle_status(State(service): State<Arc<TieringService>>) -> Response {
+async fn get_bucket_status(State(service): State<Arc<TieringService>>) -> Response {
     let Some(report) = service.report().await else {
         return json_response(StatusCode::OK, None::<BucketStatusResponse>);
     };

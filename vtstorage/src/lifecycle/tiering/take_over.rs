@@ -30,8 +30,6 @@ const NO_TIERED_STORAGE: &str = "This deployment does not use tiered storage.";
 #[utoipa::path(
     post,
     path = "/cluster/bucket/take-over",
-    operation_id = "take_over_bucket_folders",
-    tag = "tiering",
     request_body = BucketActionRequest,
     responses(
         (status = 200, description = "The effect", body = AdminEffectResponse),
@@ -40,7 +38,7 @@ const NO_TIERED_STORAGE: &str = "This deployment does not use tiered storage.";
         (status = 503, description = "The bucket or the cluster is unavailable", body = AdminErrorResponse),
     )
 )]
-pub(super) async fn handle_takeover(
+pub(super) async fn take_over_bucket_folders(
     State(service): State<Arc<TieringService>>,
     audit: AuditContext,
     request: Result<Json<BucketActionRequest>, JsonRejection>,
