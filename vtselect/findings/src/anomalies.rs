@@ -353,8 +353,7 @@ impl AnomalySearch<'_> {
         Ok(all_series)
     }
 
-    /// Checks the call graph. Returns false if its traces do not fit into memory, or a storage node of an earlier
-    /// release cannot derive their peers.
+    /// Checks the call graph. Returns false if reading its traces exceeds a limit.
     fn check_call_graph(&mut self, call_graph: &BackgroundCheck<'_>) -> Result<bool, QueryError> {
         let found = call_graph.finish();
         let Some(mut found) = self.reader.optional_check("calls between services", found)? else {

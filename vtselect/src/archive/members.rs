@@ -2,7 +2,7 @@
 //!
 //! Only a member can read its own archive. It does so for a lookup, and then returns the live and the archived records
 //! without merging them. So a span is archived if a lookup returns it more often than an ordinary plan does. This needs
-//! no permission beyond `federate`, and works with every release that federates.
+//! no permission beyond `federate`.
 
 use common_model::ids::{TenantId, TraceId};
 use common_model::span::{Span, Trace};

@@ -274,7 +274,7 @@ impl LogsqlArgs {
             .ok_or_else(|| LogsqlApiError::bad_request(format!("cannot parse duration {name:?}={text:?}")))
     }
 
-    /// True if the boolean argument `name` is set. Released clients may send any value for that, so an unknown one
+    /// True if the boolean argument `name` is set. Clients of VictoriaLogs may send any value for that, so an unknown one
     /// causes a [warning](Self::switch_warning) instead of an error.
     pub(super) fn is_enabled(&self, name: &str) -> bool {
         self.get(name).is_some_and(|value| !is_one_of(value, &OFF))

@@ -207,8 +207,8 @@ mod tests {
             ..Span::default()
         };
         assert_eq!(Outcome::of(&span), expected, "{attributes:?}");
-        let on_earlier_release = ComputedColumn::new("unknown", expression());
-        assert_eq!(on_earlier_release.evaluate(&span), Some(expected.name().into()));
+        let by_expression = ComputedColumn::new("unknown", expression());
+        assert_eq!(by_expression.evaluate(&span), Some(expected.name().into()));
         for outcome in Outcome::ALL {
             for filter in [outcome.filter(), Outcome::scan_filter(&[outcome])] {
                 assert_eq!(eval::matches(&filter.compile().unwrap(), &span), outcome == expected);

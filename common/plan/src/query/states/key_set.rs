@@ -4,8 +4,8 @@ use crate::wire::raw::RawBytes;
 use hashbrown::HashSet;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// The width of the encoded number of discarded hashes. It differs from that of a hash, so a release that does not know
-/// the number rejects the list instead of counting too few.
+/// The width of the encoded number of discarded hashes. It differs from that of a hash, so the length of a list tells
+/// whether it has that number.
 const DISCARDED_COUNT_BYTES: usize = 7;
 
 /// Distinct hashes.
