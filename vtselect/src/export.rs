@@ -14,9 +14,7 @@ use common_model::otlp::encode::{group_by_origin, protobuf};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::scalar::format_rfc3339;
-use common_plan::query::{
-    QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanFilter,
-};
+use common_plan::query::{QueryPlan, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanFilter};
 use common_plan::schedule::maybe_yield;
 use common_server::audit::AuditContext;
 use common_server::running_queries::QueryCaller;
@@ -136,9 +134,7 @@ async fn export_message(
     let mut results = session.stream(plan).await?;
     let mut message = ResponseWriter::buffered(session.context());
     while let Some(result) = results.try_next().await? {
-        let QueryResult::Rows { parts, .. } = result else {
-            return Err(ExportApiError::unexpected());
-        };
+        let parts = result.into_rows()?;
         let write = move |_: &_| write_spans(&mut message, &parts).map(|()| message);
         message = session.run_on_pool(write).await?;
         if message.buffered_bytes() > max_bytes {

@@ -8,8 +8,7 @@ use common_plan::contract::QueryError;
 use common_plan::query::number_patterns::collapse_numbers;
 use common_plan::query::text_filter::{PatternAnchor, TextFilter};
 use common_plan::query::{
-    Column, EventField, Predicate, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery,
-    SpanFilter,
+    Column, EventField, Predicate, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanFilter,
 };
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -113,9 +112,7 @@ fn frequent_names(
         order: RowOrder::Newest,
         limit: Some(SAMPLED_SPANS),
     });
-    let QueryResult::Rows { parts, .. } = reader.query(range, filter, shape)? else {
-        return Err(QueryError::unexpected());
-    };
+    let parts = reader.query(range, filter, shape)?.into_rows()?;
     let mut spans = Vec::new();
     for part in parts {
         if let ResultRowBatch::Spans(part) = part {

@@ -113,10 +113,7 @@ impl<'a> AnalysisReader<'a> {
         filter: SpanFilter,
         shape: QueryShape,
     ) -> Result<AggregateGroups, QueryError> {
-        match self.query(range, filter, shape)? {
-            QueryResult::Groups { groups, .. } => Ok(groups),
-            _ => Err(QueryError::unexpected()),
-        }
+        self.query(range, filter, shape)?.into_groups()
     }
 
     pub(super) fn aggregate(
@@ -169,9 +166,7 @@ impl<'a> AnalysisReader<'a> {
     ) -> Result<Vec<TraceSearchHit>, QueryError> {
         let columns = vec![Column::service().into(), Column::Field(SpanField::Kind).into()];
         let shape = QueryShape::Summaries(SummariesQuery::new(limit, order, 1, columns));
-        let QueryResult::Summaries { found, .. } = self.query(range, filter, shape)? else {
-            return Err(QueryError::unexpected());
-        };
+        let found = self.query(range, filter, shape)?.into_summaries()?;
         let found = found.iter().filter_map(|summary| {
             let span = summary.sets.first()?.spans.first()?;
             let text = |index: usize| span.values.get(index)?.as_ref().map(AttrValue::to_text);
@@ -219,10 +214,7 @@ impl<'a> AnalysisReader<'a> {
             order: RowOrder::Any,
             limit: Some(limit),
         });
-        match self.query(range, filter, shape)? {
-            QueryResult::Rows { parts, .. } => Ok(parts),
-            _ => Err(QueryError::unexpected()),
-        }
+        self.query(range, filter, shape)?.into_rows()
     }
 
     /// Returns up to about `limit` matching spans, in any order.

@@ -13,8 +13,8 @@ use common_model::value::AttrValue;
 use common_plan::contract::QueryError;
 use common_plan::query::states::StateList;
 use common_plan::query::{
-    Column, DifferencesQuery, FunctionKind, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection,
-    RowsQuery, SpanField, SpanFilter, TraceOrder,
+    Column, DifferencesQuery, FunctionKind, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField,
+    SpanFilter, TraceOrder,
 };
 use common_plan::schedule::maybe_yield;
 use std::cmp::Reverse;
@@ -283,9 +283,7 @@ pub fn newest_start(reader: &AnalysisReader<'_>, range: TimeRange) -> Result<Opt
         order: RowOrder::Newest,
         limit: Some(1),
     });
-    let QueryResult::Rows { parts, .. } = reader.query(range, SpanFilter::All, shape)? else {
-        return Err(QueryError::unexpected());
-    };
+    let parts = reader.query(range, SpanFilter::All, shape)?.into_rows()?;
     let parts = parts.iter().filter_map(|part| match part {
         ResultRowBatch::Columns(rows) => Some(rows),
         ResultRowBatch::Spans(_) => None,

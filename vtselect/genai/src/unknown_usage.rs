@@ -2,9 +2,7 @@
 
 use super::GenAiField;
 use super::duplicates::without_computed_columns;
-use common_plan::query::{
-    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, QueryPlan, QueryShape,
-};
+use common_plan::query::{AggregateFunction, AggregateGroups, AggregateQuery, Column, GroupKey, QueryPlan, QueryShape};
 use std::collections::BTreeSet;
 
 const MAX_NAMED_KEYS: usize = 5;
@@ -24,15 +22,8 @@ pub fn unknown_usage_plan(plan: &mut QueryPlan) -> Option<QueryPlan> {
         range: plan.range,
         filter: without_computed_columns(&plan.filter).and(GenAiField::UnknownUsage.exists()),
         shape: QueryShape::Aggregate(AggregateQuery {
-            by: vec![GroupKey {
-                column: GenAiField::UnknownUsage.column(),
-                bucket: None,
-            }],
-            functions: vec![AggregateFunction {
-                kind: FunctionKind::Count,
-                columns: Vec::new(),
-                condition: None,
-            }],
+            by: vec![GroupKey::from(GenAiField::UnknownUsage.column())],
+            functions: vec![AggregateFunction::count(None)],
         }),
     })
 }

@@ -101,8 +101,6 @@ impl FragmentReader<'_> {
 }
 
 pub(super) fn into_spans(result: QueryResult) -> Result<Vec<Span>, QueryError> {
-    match result {
-        QueryResult::Traces { found, .. } => Ok(found.into_iter().flat_map(|found| found.trace.spans).collect()),
-        _ => Err(QueryError::unexpected()),
-    }
+    let found = result.into_traces()?;
+    Ok(found.into_iter().flat_map(|found| found.trace.spans).collect())
 }

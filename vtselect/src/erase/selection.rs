@@ -10,7 +10,7 @@ use common_model::date::Date;
 use common_model::erasure::{ErasureList, ErasureTarget, ErasureVerdict, ListedSpan, sha256};
 use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
 use common_plan::contract::{QueryContext, QueryError};
-use common_plan::query::{QueryPlan, QueryResult, RankedTrace};
+use common_plan::query::{QueryPlan, RankedTrace};
 use common_plan::schedule::maybe_yield;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -122,9 +122,7 @@ impl EraseApi {
         };
         for ids in candidates.traces().chunks(TRACES_PER_BATCH) {
             let plan = QueryPlan::traces_by_id(caller.tenant, ids.to_vec());
-            let QueryResult::Traces { found, .. } = session.execute(plan).await? else {
-                return Err(ErasureApiError::unexpected());
-            };
+            let found = session.execute(plan).await?.into_traces()?;
             let candidates = candidates.clone();
             let add = move |limits: &QueryContext| selection.add_traces(&candidates, found, limits).map(|()| selection);
             selection = session.run_on_pool(add).await?;

@@ -15,7 +15,7 @@ use common_model::span::{SpanKind, StatusCode};
 use common_model::value::write_double;
 use common_plan::contract::QueryError;
 use common_plan::query::regexp::to_regex;
-use common_plan::query::{Column, EventField, LinkField, Predicate, SpanField, SpanFilter, TextMatch};
+use common_plan::query::{Column, EventField, LinkField, SpanField, SpanFilter, TextMatch};
 use std::sync::Arc;
 
 /// Returns the filter for a tag. Fails if a value starts with `~` but is not a valid regular expression.
@@ -76,15 +76,8 @@ fn parse_status(value: &str) -> Option<StatusCode> {
     .map(|(_, code)| code)
 }
 
-fn field_equals(field: SpanField, number: i32) -> SpanFilter {
-    let number = i128::from(number);
-    SpanFilter::Test(
-        Column::Field(field),
-        Predicate::Int {
-            min: number,
-            max: number,
-        },
-    )
+pub(super) fn field_equals(field: SpanField, number: i32) -> SpanFilter {
+    SpanFilter::between(field, number, number)
 }
 
 fn either(a: SpanFilter, b: SpanFilter) -> SpanFilter {

@@ -4,7 +4,7 @@ use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::usage::{DiskUsageKey, UsageQuery, UsageTotals};
-use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape, SpanFilter};
+use common_plan::query::{AggregateGroups, QueryPlan, QueryShape, SpanFilter};
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::TenantPattern;
 use metrics::counter;
@@ -61,10 +61,7 @@ async fn read_disk_usage(runner: &QueryRunner, allow_partial: bool) -> Result<Ag
         filter: SpanFilter::All,
         shape: QueryShape::Usage(UsageQuery::Disk),
     };
-    match runner.run(plan, request).await?.result {
-        QueryResult::Groups { groups, .. } => Ok(groups),
-        _ => Err(QueryError::unexpected()),
-    }
+    runner.run(plan, request).await?.result.into_groups()
 }
 
 pub(super) fn recent_tenants(

@@ -14,8 +14,8 @@ use common_plan::query::graph::{CallFunction, CallKey, CallSide};
 use common_plan::query::scalar::{BucketSize, BucketSpec, MINUTE};
 use common_plan::query::states::{MinOrMax, PickStrategy, State};
 use common_plan::query::{
-    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKeyValue, Predicate, QueryPlan,
-    QueryResult, QueryShape, SpanField, SpanFilter,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKeyValue, QueryPlan, QueryShape,
+    SpanField, SpanFilter,
 };
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -109,11 +109,7 @@ async fn slowest_spans(
 
 /// True if the range has so many spans that reading them is slow.
 async fn is_busy(session: &PromqlSession, range: TimeRange) -> Result<bool, PromApiError> {
-    let count = AggregateFunction {
-        kind: FunctionKind::Count,
-        columns: Vec::new(),
-        condition: None,
-    };
+    let count = AggregateFunction::count(None);
     let plan = QueryPlan {
         tenant: session.tenant(),
         range,
@@ -123,9 +119,7 @@ async fn is_busy(session: &PromqlSession, range: TimeRange) -> Result<bool, Prom
             functions: vec![count],
         }),
     };
-    let QueryResult::Groups { groups, .. } = session.query_session().auxiliary().execute(plan).await? else {
-        return Err(PromApiError::unexpected());
-    };
+    let groups = session.query_session().auxiliary().execute(plan).await?.into_groups()?;
     let counts = (0..groups.len()).flat_map(|group| groups.group_states(group));
     let is_high = |state: State| matches!(state, State::Count(count) if count.get() >= BUSY_SPANS);
     Ok(counts.into_iter().any(is_high))
@@ -215,14 +209,9 @@ struct PendingCallExemplar {
 impl PendingCallExemplar {
     /// Returns a filter that its span matches.
     fn filter(&self) -> SpanFilter {
-        let within = |field, min: i64, max: i64| {
-            let min = min.into();
-            let max = max.into();
-            SpanFilter::Test(Column::Field(field), Predicate::Int { min, max })
-        };
         SpanFilter::And(vec![
-            within(SpanField::Start, self.start_range.start, self.start_range.end - 1),
-            within(SpanField::Duration, self.nanos, self.nanos),
+            SpanFilter::between(SpanField::Start, self.start_range.start, self.start_range.end - 1),
+            SpanFilter::between(SpanField::Duration, self.nanos, self.nanos),
         ])
     }
 

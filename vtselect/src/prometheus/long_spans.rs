@@ -10,8 +10,8 @@ use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::PlanHints;
 use common_plan::query::scalar::{BucketSize, BucketSpec};
 use common_plan::query::{
-    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, GroupKeyValue, QueryPlan,
-    QueryResult, QueryShape, SpanField, SpanFilter,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, GroupKey, GroupKeyValue, QueryPlan, QueryShape,
+    SpanField, SpanFilter,
 };
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -109,10 +109,7 @@ pub(super) async fn run_restricted(
         filter: plan.filter.clone().and(filter),
         shape: plan.shape.clone(),
     };
-    match session.execute_with_hints(restricted, hints).await? {
-        QueryResult::Groups { groups, .. } => Ok(groups),
-        _ => Err(PromApiError::unexpected()),
-    }
+    Ok(session.execute_with_hints(restricted, hints).await?.into_groups()?)
 }
 
 /// Returns disjoint parts of `range` that contain the starts of all spans that match `filter`.
@@ -131,11 +128,7 @@ pub(super) async fn locate_starts(
                     offset: 0.0,
                 }),
             }],
-            functions: vec![AggregateFunction {
-                kind: FunctionKind::Count,
-                columns: Vec::new(),
-                condition: None,
-            }],
+            functions: vec![AggregateFunction::count(None)],
         }),
         tenant,
         range,

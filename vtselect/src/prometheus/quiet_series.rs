@@ -10,7 +10,7 @@ use super::series::{PromqlSeries, SERIES_OVERHEAD_BYTES};
 use common_model::time::UnixNanos;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::graph::CallFunction;
-use common_plan::query::{AggregateFunction, FunctionKind, QueryShape};
+use common_plan::query::{AggregateFunction, QueryShape};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use vtselect_runner::query::windows::SlidingWindows;
@@ -82,11 +82,7 @@ impl PlannedSelection {
     pub(super) fn without_values(mut self) -> Self {
         match &mut self.plan.shape {
             QueryShape::Aggregate(query) => {
-                query.functions = vec![AggregateFunction {
-                    kind: FunctionKind::Count,
-                    columns: Vec::new(),
-                    condition: None,
-                }];
+                query.functions = vec![AggregateFunction::count(None)];
             }
             QueryShape::ServiceGraph(query) => {
                 query.functions = vec![match self.selection.metric.value_kind {

@@ -167,10 +167,7 @@ impl MetricSelection {
             if let LabelSource::Columns { side, columns, .. } = &source {
                 by.extend(columns.iter().map(|column| CallKey {
                     side: *side,
-                    key: GroupKey {
-                        column: column.clone(),
-                        bucket: None,
-                    },
+                    key: GroupKey::from(column.clone()),
                 }));
             }
             labels.push((name, source, first));

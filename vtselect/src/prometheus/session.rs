@@ -147,10 +147,8 @@ impl PromqlSession {
         if let Some(counting) = long_spans {
             return counting.run(&self.session, plan, hints).await;
         }
-        match self.session.execute_with_hints(plan.clone(), hints).await? {
-            QueryResult::Groups { groups, .. } => Ok(groups),
-            _ => Err(PromApiError::unexpected()),
-        }
+        let result = self.session.execute_with_hints(plan.clone(), hints).await?;
+        Ok(result.into_groups()?)
     }
 
     /// Runs a plan that returns groups, sharing the execution with concurrent requests for the same plan.

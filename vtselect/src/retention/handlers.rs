@@ -13,7 +13,7 @@ use common_model::ids::TenantId;
 use common_model::time::TimeRange;
 use common_plan::contract::WriteError;
 use common_plan::query::usage::UsageQuery;
-use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
+use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
 use common_server::access::{Permission, Principal};
 use common_server::api::retention_rules::{
     ALL_DAYS, DisableDownsamplingBody, DownsamplingResponse, PartitionActionBody, RetentionOverviewResponse,
@@ -285,10 +285,8 @@ impl RetentionApi {
             filter: SpanFilter::All,
             shape: QueryShape::Usage(UsageQuery::Disk),
         };
-        match self.runner.run(plan, request).await?.result {
-            QueryResult::Groups { groups, .. } => Ok(PartitionInventory::from_groups(&groups)),
-            _ => Err(RetentionApiError::unexpected()),
-        }
+        let groups = self.runner.run(plan, request).await?.result.into_groups()?;
+        Ok(PartitionInventory::from_groups(&groups))
     }
 
     async fn handle_day_request(

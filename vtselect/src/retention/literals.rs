@@ -4,7 +4,7 @@
 use super::search::RuleSearch;
 use common_model::value::AttrValue;
 use common_plan::query::text_filter::TextFilter;
-use common_plan::query::traces::{SpanSelector, SpanSetStage};
+use common_plan::query::traces::SpanSetStage;
 use common_plan::query::{Column, CompareOp, EventField, LinkField, Predicate, SpanExpr, SpanFilter, TextMatch};
 use std::collections::BTreeMap;
 
@@ -41,39 +41,8 @@ pub(super) fn collect_literals(search: &RuleSearch) -> RuleLiterals {
 
 /// Returns the leaf conditions that are not negated. A mistake in a negated condition retains more traces, not fewer.
 pub(super) fn positive_conditions((filter, stages): &RuleSearch) -> Vec<&SpanFilter> {
-    let mut conditions = Vec::new();
-    collect_from_filter(filter, &mut conditions);
-    collect_from_stages(stages, &mut conditions);
-    conditions
-}
-
-fn collect_from_stages<'s>(stages: &'s [SpanSetStage], conditions: &mut Vec<&'s SpanFilter>) {
-    for stage in stages {
-        if let SpanSetStage::Select(selector) = stage {
-            collect_from_selector(selector, conditions);
-        }
-    }
-}
-
-fn collect_from_selector<'s>(selector: &'s SpanSelector, conditions: &mut Vec<&'s SpanFilter>) {
-    match selector {
-        SpanSelector::Spans(filter) => collect_from_filter(filter, conditions),
-        SpanSelector::Stages(stages) => collect_from_stages(stages, conditions),
-        SpanSelector::Both(sides) | SpanSelector::Either(sides) | SpanSelector::Related { sides, .. } => {
-            collect_from_selector(&sides.0, conditions);
-            collect_from_selector(&sides.1, conditions);
-        }
-    }
-}
-
-fn collect_from_filter<'s>(filter: &'s SpanFilter, conditions: &mut Vec<&'s SpanFilter>) {
-    match filter {
-        SpanFilter::And(parts) | SpanFilter::Or(parts) => {
-            parts.iter().for_each(|part| collect_from_filter(part, conditions))
-        }
-        SpanFilter::Not(_) => {}
-        leaf => conditions.push(leaf),
-    }
+    let filters = std::iter::once(filter).chain(stages.iter().flat_map(SpanSetStage::span_filters));
+    filters.flat_map(SpanFilter::positive_conditions).collect()
 }
 
 fn event_or_link_key(expr: &SpanExpr) -> Option<&str> {

@@ -132,10 +132,8 @@ impl DryRunQueryRunner<'_> {
         range: TimeRange,
         query: UsageQuery,
     ) -> Result<AggregateGroups, RetentionApiError> {
-        match self.run(range, SpanFilter::All, QueryShape::Usage(query)).await? {
-            QueryResult::Groups { groups, .. } => Ok(groups),
-            _ => Err(RetentionApiError::unexpected()),
-        }
+        let result = self.run(range, SpanFilter::All, QueryShape::Usage(query)).await?;
+        Ok(result.into_groups()?)
     }
 
     async fn usage_by(&self, range: TimeRange, by: Vec<Column>) -> Result<AggregateGroups, RetentionApiError> {
@@ -160,10 +158,8 @@ impl DryRunQueryRunner<'_> {
             stages,
             ..SummariesQuery::new(limit, TraceOrder::Newest, 0, Vec::new())
         };
-        match self.run(range, filter, QueryShape::Summaries(query)).await? {
-            QueryResult::Summaries { found, .. } => Ok(found),
-            _ => Err(RetentionApiError::unexpected()),
-        }
+        let result = self.run(range, filter, QueryShape::Summaries(query)).await?;
+        Ok(result.into_summaries()?)
     }
 }
 

@@ -9,7 +9,7 @@ use common_model::ids::TenantId;
 use common_model::time::TimeRange;
 use common_plan::contract::PlanHints;
 use common_plan::query::traces::{SpanSetStage, SummariesQuery, TraceSummary};
-use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
+use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
 use std::sync::Arc;
 use vtselect_runner::query::QuerySession;
 use vtselect_runner::query::checks::ResultContents;
@@ -96,8 +96,5 @@ async fn run_search(
     plan: QueryPlan,
     hints: PlanHints,
 ) -> Result<Vec<TraceSummary>, TempoApiError> {
-    match session.run_plan_with_hints(plan, hints).await? {
-        QueryResult::Summaries { found, .. } => Ok(found),
-        _ => Err(TempoApiError::unexpected()),
-    }
+    Ok(session.run_plan_with_hints(plan, hints).await?.into_summaries()?)
 }

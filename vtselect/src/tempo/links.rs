@@ -6,7 +6,7 @@ use super::error::{TempoApiError, quote_fragment};
 use super::session::TempoSession;
 use common_model::ids::{SpanId, TenantId, TraceId};
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::query::{QueryPlan, QueryResult, QueryShape, RankedTrace};
+use common_plan::query::{QueryPlan, QueryShape, RankedTrace};
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -185,9 +185,7 @@ impl TraceQlLinkResolver<'_> {
             filter: search.filter.clone(),
             shape: QueryShape::Summaries(search.summaries_query(MAX_LINKED_TRACES + 1, MAX_LINKED_SPANS + 1)),
         };
-        let QueryResult::Summaries { found, .. } = self.session.run_plan(plan).await? else {
-            return Err(TempoApiError::unexpected());
-        };
+        let found = self.session.run_plan(plan).await?.into_summaries()?;
         let mut ids = SpanIdsByTrace::new();
         for trace in &found {
             let spans = trace.sets.iter().flat_map(|set| &set.spans).map(|span| span.span_id);
@@ -211,9 +209,7 @@ impl TraceQlLinkResolver<'_> {
         let mut targets = SpanIdsByTrace::new();
         for traces in traces.chunks(TRACE_FETCH_BATCH_SIZE) {
             let plan = QueryPlan::traces_by_id(self.tenant, traces.to_vec());
-            let QueryResult::Traces { found, .. } = self.session.run_plan(plan).await? else {
-                return Err(TempoApiError::unexpected());
-            };
+            let found = self.session.run_plan(plan).await?.into_traces()?;
             for RankedTrace { trace, .. } in found {
                 let is_linking = |id| linking.get(&trace.trace_id).is_some_and(|ids| ids.contains(&id));
                 let spans = trace.spans.iter().filter(|span| is_linking(span.span_id));

@@ -10,8 +10,8 @@ use common_model::ids::{TenantId, TraceId};
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::{
-    Column, Predicate, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery,
-    SpanField, SpanFilter, TextMatch,
+    Column, Predicate, QueryPlan, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField,
+    SpanFilter, TextMatch,
 };
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::tenant_from_headers;
@@ -109,9 +109,7 @@ impl UiRequest {
         };
         let session = self.begin_session(api).await?;
         session.open_traces(traces);
-        let QueryResult::Rows { parts, .. } = session.execute(plan).await? else {
-            return Err(UiApiError::unexpected());
-        };
+        let parts = session.execute(plan).await?.into_rows()?;
         render_json(&session, move |out| write(out, parts)).await
     }
 }

@@ -30,11 +30,7 @@ pub(super) async fn spans(State(api): State<Arc<UiApi>>, request: UiRequest) -> 
 }
 
 fn write_spans(out: &mut ResponseWriter, trace_id: TraceId, parts: Vec<ResultRowBatch>) -> Result<(), QueryError> {
-    let spans = parts.into_iter().flat_map(|part| match part {
-        ResultRowBatch::Spans(spans) => spans,
-        ResultRowBatch::Columns(_) => Vec::new(),
-    });
-    let spans: Vec<Span> = Trace::new(trace_id, spans.collect()).spans;
+    let spans: Vec<Span> = Trace::new(trace_id, ResultRowBatch::into_spans(parts)).spans;
     out.hold(spans_bytes(&spans))?;
     out.append(b"{\"resourceSpans\":[")?;
     write_resource_spans(out, &group_by_origin(&spans), OtlpJsonStyle::Otlp)?;

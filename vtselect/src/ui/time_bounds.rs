@@ -7,8 +7,7 @@ use common_model::ids::TenantId;
 use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::{
-    Column, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField,
-    SpanFilter,
+    Column, QueryPlan, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField, SpanFilter,
 };
 use vtselect_runner::query::QuerySession;
 
@@ -67,16 +66,8 @@ async fn query_span_start(
             limit: Some(1),
         }),
     };
-    let QueryResult::Rows { parts, .. } = session.execute(plan).await? else {
-        return Err(QueryError::Storage("the storage response has no rows".to_owned()));
-    };
-    let parts = parts.iter().filter_map(|part| match part {
-        ResultRowBatch::Columns(rows) => Some(rows),
-        ResultRowBatch::Spans(_) => None,
-    });
     // Each node returns one row.
-    let starts = parts.flat_map(|rows| (0..rows.len).filter_map(|row| rows.columns.first()?.get(row)));
-    Ok(starts.filter_map(|start| start.to_text().parse().ok()).max())
+    Ok(ResultRowBatch::max_number(&session.execute(plan).await?.into_rows()?))
 }
 
 const SECOND: u64 = 1_000_000_000;

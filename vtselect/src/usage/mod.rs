@@ -15,7 +15,6 @@ use axum::response::Response;
 use axum::routing::get;
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
-use common_plan::query::QueryResult;
 use common_server::access::{Permission, Principal};
 use common_server::api::usage::{UsagePrice, UsageResponse};
 use common_server::running_queries::QueryCaller;
@@ -123,9 +122,7 @@ async fn get_storage_usage(State(api): State<Arc<UsageApi>>, request: Request) -
     let text = parts.uri.to_string();
     let query_request = QueryRequest::new(&caller, &text, ResultKind::Numbers, &params)?;
     let session = api.runner.begin(tenant, None, query_request).await?;
-    let QueryResult::Groups { groups, .. } = session.execute(usage_request.plan(tenant)).await? else {
-        return Err(UsageApiError::unexpected());
-    };
+    let groups = session.execute(usage_request.plan(tenant)).await?.into_groups()?;
     let partial = session.is_partial();
     let caveats = session.caveats().added();
     let messages = caveats.into_iter().map(|caveat| caveat.message);

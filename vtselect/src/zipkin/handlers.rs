@@ -173,9 +173,7 @@ async fn respond_with_traces(
 ) -> Result<Response, ZipkinApiError> {
     let session = call.begin_session(api).await?;
     session.open_traces_of(&plan);
-    let QueryResult::Traces { mut found, .. } = session.execute_and_explain(plan).await? else {
-        return Err(ZipkinApiError::unexpected());
-    };
+    let mut found = session.execute_and_explain(plan).await?.into_traces()?;
     if found.is_empty() {
         session.caveats().check_not_found()?;
         if let Some(id) = single_id {

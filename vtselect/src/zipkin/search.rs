@@ -120,10 +120,8 @@ fn annotation_filter(condition: &str) -> SpanFilter {
         alternatives.push(SpanFilter::text_equals(Column::Event { field, index }, key));
     }
     if key == "error" && matches!(value, None | Some("true")) {
-        let min = StatusCode::ERROR.0.into();
-        let max = StatusCode::ERROR.0.into();
-        let failed = Predicate::Int { min, max };
-        alternatives.push(SpanFilter::Test(Column::Field(SpanField::StatusCode), failed));
+        let failed = StatusCode::ERROR.0;
+        alternatives.push(SpanFilter::between(SpanField::StatusCode, failed, failed));
     }
     SpanFilter::any(alternatives)
 }

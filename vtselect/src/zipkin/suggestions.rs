@@ -91,10 +91,7 @@ async fn respond_with_values(
         range: search::time_range(&call.params, UnixNanos::now())?,
         filter: filter.and(SpanFilter::any(exists.collect())),
         shape: QueryShape::Aggregate(AggregateQuery {
-            by: columns
-                .into_iter()
-                .map(|column| GroupKey { column, bucket: None })
-                .collect(),
+            by: columns.into_iter().map(GroupKey::from).collect(),
             functions: Vec::new(),
         }),
     };

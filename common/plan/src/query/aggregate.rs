@@ -76,6 +76,12 @@ pub struct GroupKey {
     pub bucket: Option<BucketSpec>,
 }
 
+impl From<Column> for GroupKey {
+    fn from(column: Column) -> Self {
+        Self { column, bucket: None }
+    }
+}
+
 impl GroupKey {
     /// Appends the key component for one value of the column ([`GroupKeyValue::write`]).
     pub fn write(&self, value: GroupKeyValue<'_>, out: &mut Vec<u8>) {
@@ -162,6 +168,15 @@ pub struct AggregateFunction {
 }
 
 impl AggregateFunction {
+    /// Counts the spans that match `condition`, or all spans if there is none.
+    pub fn count(condition: Option<SpanFilter>) -> Self {
+        Self {
+            kind: FunctionKind::Count,
+            columns: Vec::new(),
+            condition,
+        }
+    }
+
     /// Extends this function, if possible, so that its state also computes `other`. Returns true if it does so now.
     pub fn try_share_state(&mut self, other: &Self) -> bool {
         if let (FunctionKind::Quantile { at }, FunctionKind::Quantile { at: more }) = (&mut self.kind, &other.kind)

@@ -60,6 +60,13 @@ impl SpanFilter {
         Self::Test(column, Predicate::Text(TextMatch::Equals(text.into())))
     }
 
+    /// Matches spans whose `field` is within both bounds, inclusive.
+    pub fn between(field: SpanField, min: impl Into<i128>, max: impl Into<i128>) -> Self {
+        let min = min.into();
+        let max = max.into();
+        Self::Test(Column::Field(field), Predicate::Int { min, max })
+    }
+
     /// Matches spans without a parent span id.
     pub fn without_parent() -> Self {
         !Self::Test(Column::Field(SpanField::ParentSpanId), Predicate::Exists)
@@ -128,6 +135,15 @@ impl SpanFilter {
                 sides.0.for_each_column(visit);
                 sides.2.for_each_column(visit);
             }
+        }
+    }
+
+    /// Returns the conditions that can make a span match. A negated one can only exclude spans.
+    pub fn positive_conditions(&self) -> Vec<&Self> {
+        match self {
+            Self::And(filters) | Self::Or(filters) => filters.iter().flat_map(Self::positive_conditions).collect(),
+            Self::Not(_) => Vec::new(),
+            condition => vec![condition],
         }
     }
 

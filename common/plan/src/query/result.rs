@@ -3,7 +3,7 @@
 use super::parts::{PartInventory, PartQuery, TraceGrouping};
 use super::traces::TraceSummary;
 use super::{AggregateGroups, AttrLevel, CatalogQuery, Column, QueryPlan, QueryShape, ResultRowBatch};
-use crate::contract::QueryContext;
+use crate::contract::{QueryContext, QueryError};
 use crate::wire::ReservedVariant;
 use common_model::ids::TraceId;
 use common_model::span::{Span, SpanKind, Trace};
@@ -130,6 +130,42 @@ impl QueryResult {
                 found: Vec::new(),
                 stats,
             },
+        }
+    }
+
+    /// # Errors
+    /// Returns an error if the plan had another shape.
+    pub fn into_groups(self) -> Result<AggregateGroups, QueryError> {
+        match self {
+            Self::Groups { groups, .. } => Ok(groups),
+            _ => Err(QueryError::unexpected()),
+        }
+    }
+
+    /// # Errors
+    /// Returns an error if the plan had another shape.
+    pub fn into_traces(self) -> Result<Vec<RankedTrace>, QueryError> {
+        match self {
+            Self::Traces { found, .. } => Ok(found),
+            _ => Err(QueryError::unexpected()),
+        }
+    }
+
+    /// # Errors
+    /// Returns an error if the plan had another shape.
+    pub fn into_summaries(self) -> Result<Vec<TraceSummary>, QueryError> {
+        match self {
+            Self::Summaries { found, .. } => Ok(found),
+            _ => Err(QueryError::unexpected()),
+        }
+    }
+
+    /// # Errors
+    /// Returns an error if the plan had another shape.
+    pub fn into_rows(self) -> Result<Vec<ResultRowBatch>, QueryError> {
+        match self {
+            Self::Rows { parts, .. } => Ok(parts),
+            _ => Err(QueryError::unexpected()),
         }
     }
 

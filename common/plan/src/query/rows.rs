@@ -77,6 +77,25 @@ pub struct ColumnRows {
 }
 
 impl ResultRowBatch {
+    /// Returns the spans of a result with [`RowProjection::Spans`].
+    pub fn into_spans(parts: Vec<Self>) -> Vec<Span> {
+        let spans = parts.into_iter().flat_map(|part| match part {
+            Self::Spans(spans) => spans,
+            Self::Columns(_) => Vec::new(),
+        });
+        spans.collect()
+    }
+
+    /// Returns the greatest number in the first column of a result with [`RowProjection::Columns`].
+    pub fn max_number(parts: &[Self]) -> Option<u64> {
+        let parts = parts.iter().filter_map(|part| match part {
+            Self::Columns(rows) => Some(rows),
+            Self::Spans(_) => None,
+        });
+        let values = parts.flat_map(|rows| (0..rows.len).filter_map(|row| rows.columns.first()?.get(row)));
+        values.filter_map(|value| value.to_text().parse().ok()).max()
+    }
+
     /// The number of rows.
     pub fn len(&self) -> usize {
         match self {

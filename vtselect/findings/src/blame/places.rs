@@ -7,7 +7,7 @@ use common_model::span::{Span, SpanKind};
 use common_model::time::TimeRange;
 use common_model::value::{AttrValue, find_path};
 use common_plan::contract::QueryError;
-use common_plan::query::{QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanFilter};
+use common_plan::query::{QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanFilter};
 
 const SAMPLED_REQUESTS: usize = 200;
 
@@ -60,9 +60,7 @@ impl PlaceSample {
             order: RowOrder::Newest,
             limit: Some(SAMPLED_REQUESTS),
         });
-        let QueryResult::Rows { parts, .. } = reader.query(range, filter, shape)? else {
-            return Err(QueryError::unexpected());
-        };
+        let parts = reader.query(range, filter, shape)?.into_rows()?;
         let requests = parts.into_iter().flat_map(|part| match part {
             ResultRowBatch::Spans(spans) => spans,
             ResultRowBatch::Columns(_) => Vec::new(),

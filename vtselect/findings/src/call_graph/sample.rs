@@ -10,7 +10,7 @@ use common_model::ids::TraceId;
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::derived::DerivedField;
-use common_plan::query::{Column, GroupKeyValue, QueryResult, QueryShape, SpanField, SpanFilter};
+use common_plan::query::{Column, GroupKeyValue, QueryShape, SpanField, SpanFilter};
 use hashbrown::{HashMap, HashSet};
 use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -206,9 +206,9 @@ pub(super) fn read_outlines(
     let reader = AnalysisReader { filter, ..*reader };
     let ids: Vec<TraceId> = periods.iter().flatten().map(|trace| trace.id).collect();
     let shape = QueryShape::Rows(outline_query(&ids, vec![DerivedField::Peer.column()]));
-    let QueryResult::Rows { parts, .. } = reader.query(range, id_filter(SpanField::TraceId, &ids), shape)? else {
-        return Err(QueryError::unexpected());
-    };
+    let parts = reader
+        .query(range, id_filter(SpanField::TraceId, &ids), shape)?
+        .into_rows()?;
     let weights: HashMap<TraceId, f64> = periods.iter().flatten().map(|trace| (trace.id, trace.weight)).collect();
     let traces = build_outlines(&ids, &parts)?.into_iter().filter_map(|outline| {
         let weight = *weights.get(&outline.id)?;

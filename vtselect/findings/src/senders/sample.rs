@@ -7,7 +7,7 @@ use crate::trace_sample::limit_total_spans;
 use common_model::ids::{SpanId, TraceId};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
-use common_plan::query::{Column, Predicate, QueryResult, QueryShape, SpanField, SpanFilter, TextMatch, TraceOrder};
+use common_plan::query::{Column, Predicate, QueryShape, SpanField, SpanFilter, TextMatch, TraceOrder};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -78,9 +78,7 @@ pub(super) fn sample_senders(
         }
         let shape = QueryShape::Rows(outline_query(&ids, Vec::new()));
         let filter = id_filter(SpanField::TraceId, &ids);
-        let QueryResult::Rows { parts, .. } = reader.unfiltered().query(TimeRange::ALL, filter, shape)? else {
-            return Err(QueryError::unexpected());
-        };
+        let parts = reader.unfiltered().query(TimeRange::ALL, filter, shape)?.into_rows()?;
         for outline in build_outlines(&ids, &parts)? {
             add_trace(&mut samples, &AnalyzedTrace::new(outline)?, &finished);
         }

@@ -143,10 +143,7 @@ impl TraceReader<'_> {
         filter: SpanFilter,
         query: RowsQuery,
     ) -> Result<Vec<ResultRowBatch>, QueryError> {
-        match self.query(range, filter, QueryShape::Rows(query)).await? {
-            QueryResult::Rows { parts, .. } => Ok(parts),
-            _ => Err(QueryError::Storage("the storage response has no rows".to_owned())),
-        }
+        self.query(range, filter, QueryShape::Rows(query)).await?.into_rows()
     }
 
     /// Returns full spans, in any order. A limit applies to each storage node separately.
@@ -176,11 +173,9 @@ impl TraceReader<'_> {
         by: Vec<Column>,
         functions: Vec<AggregateFunction>,
     ) -> Result<AggregateGroups, QueryError> {
-        let by = by.into_iter().map(|column| GroupKey { column, bucket: None }).collect();
-        match (self.query(range, filter, QueryShape::Aggregate(AggregateQuery { by, functions }))).await? {
-            QueryResult::Groups { groups, .. } => Ok(groups),
-            _ => Err(QueryError::Storage("the storage response has no groups".to_owned())),
-        }
+        let by = by.into_iter().map(GroupKey::from).collect();
+        let shape = QueryShape::Aggregate(AggregateQuery { by, functions });
+        self.query(range, filter, shape).await?.into_groups()
     }
 }
 

@@ -141,10 +141,7 @@ pub fn range_plan(tenant: TenantId, range: TimeRange, filter: &SpanFilter) -> Qu
         range,
         filter: without_computed_columns(filter),
         shape: QueryShape::Aggregate(AggregateQuery {
-            by: vec![GroupKey {
-                column: Column::service(),
-                bucket: None,
-            }],
+            by: vec![GroupKey::from(Column::service())],
             functions: vec![start(FunctionKind::Min), start(FunctionKind::Max)],
         }),
     }
@@ -155,10 +152,7 @@ pub fn range_plan(tenant: TenantId, range: TimeRange, filter: &SpanFilter) -> Qu
 pub fn trace_range_plan(tenant: TenantId, traces: &SpanFilter) -> QueryPlan {
     let mut plan = range_plan(tenant, TimeRange::ALL, traces);
     if let QueryShape::Aggregate(query) = &mut plan.shape {
-        query.by = vec![GroupKey {
-            column: Column::Field(SpanField::TraceId),
-            bucket: None,
-        }];
+        query.by = vec![GroupKey::from(Column::Field(SpanField::TraceId))];
     }
     plan
 }
@@ -297,18 +291,14 @@ fn with_repeated_value(spans: SpanFilter, column: Column) -> SpanSelector {
 
 /// Returns a plan for the number of calls of each reporter. [`call_counts_by_reporter`] decodes its result.
 pub fn reporters_plan(tenant: TenantId, range: TimeRange) -> QueryPlan {
-    let by = CallReporter::columns().map(|column| GroupKey { column, bucket: None });
+    let by = CallReporter::columns().map(GroupKey::from);
     QueryPlan {
         tenant,
         range,
         filter: is_call(),
         shape: QueryShape::Aggregate(AggregateQuery {
             by: by.into(),
-            functions: vec![AggregateFunction {
-                kind: FunctionKind::Count,
-                columns: Vec::new(),
-                condition: None,
-            }],
+            functions: vec![AggregateFunction::count(None)],
         }),
     }
 }

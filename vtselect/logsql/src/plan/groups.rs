@@ -100,11 +100,7 @@ impl AggregatePushdown {
     /// span.
     pub fn count_by(fields: &[String]) -> Option<Self> {
         let (by, keys) = resolve_group_key(fields.iter().map(|field| (field.as_str(), None)))?;
-        let count = AggregateFunction {
-            kind: FunctionKind::Count,
-            columns: Vec::new(),
-            condition: None,
-        };
+        let count = AggregateFunction::count(None);
         Some(Self {
             query: AggregateQuery {
                 by: keys,

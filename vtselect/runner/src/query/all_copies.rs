@@ -87,9 +87,7 @@ impl AllCopiesSource {
         let mut disputed = BTreeSet::new();
         let mut parts = self.read_copies(plan, context);
         while let Some(part) = parts.try_next().await? {
-            let QueryResult::Summaries { found, .. } = part else {
-                return Err(QueryError::unexpected());
-            };
+            let found = part.into_summaries()?;
             let differs = |summary: &&TraceSummary| matches.get(&summary.trace_id) != Some(*summary);
             disputed.extend(found.iter().filter(differs).map(|summary| summary.trace_id));
         }
@@ -112,9 +110,7 @@ impl AllCopiesSource {
         context: &QueryContext,
     ) -> Result<Vec<TraceSummary>, QueryError> {
         let lookup = QueryPlan::traces_by_id(plan.tenant, ids.to_vec());
-        let QueryResult::Traces { found, .. } = collect(self, lookup, context.scoped()).await? else {
-            return Err(QueryError::unexpected());
-        };
+        let found = collect(self, lookup, context.scoped()).await?.into_traces()?;
         let program = CompiledTraceQuery::with_summaries(&plan.filter, query)?;
         let range = SearchRange::for_plan(plan, context);
         run_blocking(move || {

@@ -89,9 +89,6 @@ impl QuerySession {
         keys: &UsageKeys,
     ) -> Result<AggregateGroups, QueryError> {
         keys.apply(&mut plan);
-        match self.collect(plan, PlanHints::default()).await? {
-            QueryResult::Groups { groups, .. } => Ok(groups),
-            _ => Err(QueryError::unexpected()),
-        }
+        self.collect(plan, PlanHints::default()).await?.into_groups()
     }
 }

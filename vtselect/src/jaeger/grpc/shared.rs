@@ -158,9 +158,7 @@ pub(super) async fn fetch_traces(
 ) -> Result<GrpcTraces, Status> {
     let tenant = plan.tenant;
     let output = call.run_query(api, plan).await?;
-    let QueryResult::Traces { found, .. } = output.result else {
-        return Err(JaegerApiError::unexpected().into());
-    };
+    let found = output.result.into_traces().map_err(JaegerApiError::from)?;
     if found.is_empty() {
         output.caveats.check_not_found().map_err(JaegerApiError::from)?;
     }

@@ -6,6 +6,7 @@ use crate::jaeger::JaegerApi;
 use crate::jaeger::envelope::JaegerApiError;
 use crate::jaeger::params;
 use crate::jaeger::service;
+use crate::jaeger::tags::field_equals;
 use axum::extract::State;
 use axum::response::Response;
 use common_model::span::{SpanKind, StatusCode};
@@ -14,8 +15,8 @@ use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::scalar::format_rfc3339;
 use common_plan::query::states::StateList;
 use common_plan::query::{
-    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, Predicate, QueryPlan,
-    QueryResult, QueryShape, SpanField, SpanFilter,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, QueryPlan, QueryShape,
+    SpanField, SpanFilter,
 };
 use common_plan::schedule::maybe_yield;
 use std::collections::BTreeMap;
@@ -81,7 +82,7 @@ async fn query_metric(
     let time_keys = windows.group_keys()?;
     let names = [Column::service(), Column::Field(SpanField::Name)].into_iter();
     let names = names.take(1 + usize::from(by_operation));
-    let group_keys = names.map(|column| GroupKey { column, bucket: None }).chain(time_keys);
+    let group_keys = names.map(GroupKey::from).chain(time_keys);
     let plan = QueryPlan {
         tenant: call.tenant()?,
         range: windows.range(),
@@ -115,9 +116,7 @@ struct MonitorChart {
 impl MonitorChart {
     /// Runs `plan` and renders the result as Jaeger's JSON.
     async fn run(self, session: &QuerySession, plan: QueryPlan) -> Result<ResponseBody, QueryError> {
-        let QueryResult::Groups { groups, .. } = session.execute(plan).await? else {
-            return Err(QueryError::unexpected());
-        };
+        let groups = session.execute(plan).await?.into_groups()?;
         session.check_numbers()?;
         let series = session
             .run_on_pool(move |context| self.compute_series(&groups, context))
@@ -272,12 +271,6 @@ fn span_kind_filter(call: &JaegerApiCall) -> Result<SpanFilter, JaegerApiError> 
     Ok(SpanFilter::any(kinds.into_iter().map(kind_equals).collect()))
 }
 
-fn field_equals(field: SpanField, number: i32) -> SpanFilter {
-    let min = number.into();
-    let max = number.into();
-    SpanFilter::Test(Column::Field(field), Predicate::Int { min, max })
-}
-
 /// Parses the time windows of the chart. All time parameters are in milliseconds.
 fn parse_windows(call: &JaegerApiCall) -> Result<SlidingWindows, JaegerApiError> {
     let end =
@@ -304,11 +297,7 @@ fn parse_windows(call: &JaegerApiCall) -> Result<SlidingWindows, JaegerApiError>
 }
 
 fn aggregate_functions(metric: MonitorMetric) -> Vec<AggregateFunction> {
-    let count = |condition| AggregateFunction {
-        kind: FunctionKind::Count,
-        columns: Vec::new(),
-        condition,
-    };
+    let count = AggregateFunction::count;
     match metric {
         MonitorMetric::Calls => vec![count(None)],
         MonitorMetric::Errors => vec![

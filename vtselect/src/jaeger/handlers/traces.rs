@@ -95,9 +95,7 @@ pub(crate) async fn fetch_traces(
     // Clients request raw traces to copy them, and do not look for warnings.
     let session = if options.raw { session } else { session.truncating() };
     session.open_traces_of(&plan);
-    let QueryResult::Traces { found, .. } = session.execute_and_explain(plan).await? else {
-        return Err(JaegerApiError::unexpected());
-    };
+    let found = session.execute_and_explain(plan).await?.into_traces()?;
     let traces = found.into_iter().map(|found| found.trace);
     let mut traces: Vec<Trace> = traces.filter(|trace| !trace.spans.is_empty()).collect();
     let caveats = session.caveats().clone();

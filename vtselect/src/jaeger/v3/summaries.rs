@@ -14,7 +14,7 @@ use common_plan::query::traces::{
     SpanCounts, SpanSelector, SpanSetAggregate, SpanSetScalar, SpanSetStage, SummariesQuery, TraceSummary,
 };
 use common_plan::query::{
-    Column, CompareOp, Predicate, QueryPlan, QueryResult, QueryShape, SpanExpr, SpanField, SpanFilter, TraceOrder,
+    Column, CompareOp, QueryPlan, QueryResult, QueryShape, SpanExpr, SpanField, SpanFilter, TraceOrder,
 };
 use serde::Serialize;
 use std::borrow::Cow;
@@ -100,7 +100,7 @@ pub(super) async fn summaries(
 /// Excludes the traces of earlier pages. Lowering the end of the time range is not enough, because their older spans
 /// would match again.
 fn resume_after(plan: &mut QueryPlan, after: PageCursor) {
-    let starts = |min: i128, max: i128| SpanFilter::Test(Column::Field(SpanField::Start), Predicate::Int { min, max });
+    let starts = |min: i128, max: i128| SpanFilter::between(SpanField::Start, min, max);
     let start = i128::from(after.start());
     let id = SpanExpr::Value(after.trace.to_string().into());
     let higher_id = SpanFilter::compare(Column::Field(SpanField::TraceId), CompareOp::Greater, id);

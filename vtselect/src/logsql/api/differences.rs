@@ -4,8 +4,8 @@
 use axum::extract::{Request, State};
 use axum::response::Response;
 use common_model::time::TimeRange;
-use common_plan::contract::{CaveatReason, QueryError};
-use common_plan::query::{Column, Predicate, QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter, field_text};
+use common_plan::contract::CaveatReason;
+use common_plan::query::{Column, QueryPlan, QueryShape, SpanField, SpanFilter, field_text};
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};
@@ -155,10 +155,7 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
             ..comparison.plan()
         };
         let (result, _account) = engine.execute_plan(plan)?;
-        let mut found = match &result {
-            QueryResult::Groups { groups, .. } => comparison.interpret(groups),
-            _ => return Err(QueryError::unexpected().into()),
-        };
+        let mut found = comparison.interpret(&result.into_groups()?);
         found.fields.retain(|field| match field.column {
             Column::Event { .. } | Column::Link { .. } => with_events && is_compared_event_field(&field.column),
             _ => true,
@@ -264,12 +261,8 @@ pub(super) fn filter_with_range(plan: QueryPlan) -> SpanFilter {
     if plan.range == TimeRange::ALL {
         return plan.filter;
     }
-    let in_range = Predicate::Int {
-        min: plan.range.start.0.into(),
-        max: plan.range.end.0.into(),
-    };
-    plan.filter
-        .and(SpanFilter::Test(Column::Field(SpanField::Start), in_range))
+    let in_range = SpanFilter::between(SpanField::Start, plan.range.start.0, plan.range.end.0);
+    plan.filter.and(in_range)
 }
 
 impl FieldDifferencesJson {

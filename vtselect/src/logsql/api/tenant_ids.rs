@@ -11,7 +11,7 @@ use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::usage::{DiskCategory, DiskUsageKey, UsageQuery, UsageTotals};
-use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape, SpanFilter};
+use common_plan::query::{AggregateGroups, QueryPlan, QueryShape, SpanFilter};
 use common_server::access::Principal;
 use common_server::tenancy::TENANT_HEADERS;
 use serde::Serialize;
@@ -67,9 +67,7 @@ async fn respond(runner: &QueryRunner, request: Request) -> Result<Response, Log
         filter: SpanFilter::All,
         shape: QueryShape::Usage(UsageQuery::Disk),
     };
-    let QueryResult::Groups { groups, .. } = session.execute(plan).await? else {
-        return Err(LogsqlApiError::unexpected());
-    };
+    let groups = session.execute(plan).await?.into_groups()?;
     if has_unknown_cold_tenants(&groups) {
         if !session.context().is_partial_allowed() {
             return Err(QueryError::Unavailable(UNKNOWN_COLD_TENANTS.to_owned()).into());

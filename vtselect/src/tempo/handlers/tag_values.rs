@@ -15,9 +15,9 @@ use axum::response::Response;
 use common_plan::contract::PlanHints;
 use common_plan::query::states::StateList;
 use common_plan::query::{
-    AggregateFunction, AggregateGroups, AggregateQuery, CatalogQuery, Column, ColumnAccess as _, EventField,
-    FunctionKind, GroupKey, GroupKeyValue, LinkField, Predicate, QueryPlan, QueryResult, QueryShape, ResultRowBatch,
-    RowOrder, RowProjection, RowsQuery, ScanStats, SpanField, SpanFilter,
+    AggregateFunction, AggregateGroups, AggregateQuery, CatalogQuery, Column, ColumnAccess as _, EventField, GroupKey,
+    GroupKeyValue, LinkField, Predicate, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection,
+    RowsQuery, ScanStats, SpanField, SpanFilter,
 };
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
@@ -184,15 +184,8 @@ async fn fetch_tag_values(
     let mut has_stopped_early = false;
     for (column, column_filter) in columns {
         let query = AggregateQuery {
-            by: vec![GroupKey {
-                column: column.clone(),
-                bucket: None,
-            }],
-            functions: vec![AggregateFunction {
-                kind: FunctionKind::Count,
-                columns: Vec::new(),
-                condition: None,
-            }],
+            by: vec![GroupKey::from(column.clone())],
+            functions: vec![AggregateFunction::count(None)],
         };
         let filter = span_filter
             .clone()
@@ -262,19 +255,14 @@ async fn add_later_values(
         order: RowOrder::Newest,
         limit: Some(MAX_SPANS_WITH_MORE_ITEMS),
     });
-    let QueryResult::Rows { parts, .. } = call.run_plan(api, call.recent_plan(filter, shape)?).await?.result else {
-        return Err(TempoApiError::unexpected());
-    };
-    if parts.iter().map(ResultRowBatch::len).sum::<usize>() >= MAX_SPANS_WITH_MORE_ITEMS {
+    let output = call.run_plan(api, call.recent_plan(filter, shape)?).await?;
+    let spans = ResultRowBatch::into_spans(output.result.into_rows()?);
+    if spans.len() >= MAX_SPANS_WITH_MORE_ITEMS {
         report_limit(&format!(
             "after a span's first {MAX_EVENTS_OR_LINKS} events or links, only the values of the newest spans are listed"
         ));
     }
-    let spans = parts.iter().flat_map(|part| match part {
-        ResultRowBatch::Spans(spans) => spans.as_slice(),
-        ResultRowBatch::Columns(_) => &[],
-    });
-    for span in spans {
+    for span in &spans {
         span.any_value(column, &mut |value| {
             let value = value.to_value();
             let mut buffer = String::new();

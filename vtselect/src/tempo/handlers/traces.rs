@@ -14,7 +14,7 @@ use common_model::otlp::write::MessageWriter;
 use common_model::span::{Resource, SERVICE_NAME, Span, Trace};
 use common_model::value::Attribute;
 use common_plan::contract::{QueryCaveats, QueryError};
-use common_plan::query::{QueryPlan, QueryResult};
+use common_plan::query::QueryPlan;
 use prost::Message as _;
 use std::sync::Arc;
 use vtselect_runner::http::{ResponseWriter, mark_partial, resource_groups, write_resource_spans};
@@ -206,9 +206,7 @@ pub(super) async fn fetch_trace(
     let output = call
         .run_plan(api, QueryPlan::traces_by_id(call.tenant, vec![id]))
         .await?;
-    let QueryResult::Traces { found, .. } = output.result else {
-        return Err(TempoApiError::unexpected());
-    };
+    let found = output.result.into_traces()?;
     output.caveats.mark_partial_if_truncated();
     let mut trace = found.into_iter().next().map(|found| found.trace);
     // Grafana subtracts the start without a sign, so a missing end would make a span last for centuries.

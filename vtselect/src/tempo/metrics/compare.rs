@@ -15,8 +15,8 @@ use common_plan::query::scalar::BucketSpec;
 use common_plan::query::states::StateList;
 use common_plan::query::traces::{SpanFunction, SpanGroupKey, SpanGroupsQuery, candidate_filter};
 use common_plan::query::{
-    AggregateGroups, Column, DifferenceCategory, DifferencesQuery, FunctionKind, GroupKeyValue, Predicate, QueryPlan,
-    QueryShape, SpanExpr, SpanField, SpanFilter, TraceField, TrackedFieldValues,
+    AggregateGroups, Column, DifferenceCategory, DifferencesQuery, FunctionKind, GroupKeyValue, QueryPlan, QueryShape,
+    SpanExpr, SpanField, SpanFilter, TraceField, TrackedFieldValues,
 };
 use common_plan::schedule::maybe_yield;
 use std::collections::BTreeSet;
@@ -69,11 +69,8 @@ impl CompareFunction {
             _ => return Err(TraceQlPlanError::Invalid(expected.to_owned())),
         };
         let max_values = usize::try_from(max_values).ok().filter(|max_values| *max_values > 0);
-        let window_filter = window.map(|(start, end)| {
-            let min = start.into();
-            let max = i128::from(end) - 1;
-            SpanFilter::Test(Column::Field(SpanField::Start), Predicate::Int { min, max })
-        });
+        let window_filter =
+            window.map(|(start, end)| SpanFilter::between(SpanField::Start, start, i128::from(end) - 1));
         Ok(Self {
             spans: MetricsSpanSelection::from_stages(stages)?,
             selection: MetricsSpanSelection::compile_condition(selection)?

@@ -70,10 +70,7 @@ impl ServiceNameInterner {
 }
 
 fn node(query: &ServiceGraphQuery, span: &Span, parent: ParentRef, names: &mut ServiceNameInterner) -> GraphSpan {
-    let service = GroupKey {
-        column: Column::service(),
-        bucket: None,
-    };
+    let service = GroupKey::from(Column::service());
     let mut key = Vec::new();
     service.write_for_span(span, &mut key);
     let (peer, is_database) = peer(span);

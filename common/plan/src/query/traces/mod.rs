@@ -75,6 +75,16 @@ pub enum SpanSetStage {
     },
 }
 
+impl SpanSetStage {
+    /// Returns the filters by which this stage selects spans.
+    pub fn span_filters(&self) -> Vec<&SpanFilter> {
+        match self {
+            Self::Select(selector) => selector.span_filters(),
+            _ => Vec::new(),
+        }
+    }
+}
+
 /// Selects a subset of the spans of a set.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub enum SpanSelector {
@@ -98,6 +108,18 @@ pub enum SpanSelector {
         #[serde(deserialize_with = "depth::bounded")]
         sides: Box<(SpanSelector, SpanSelector)>,
     },
+}
+
+impl SpanSelector {
+    fn span_filters(&self) -> Vec<&SpanFilter> {
+        match self {
+            Self::Spans(filter) => vec![filter],
+            Self::Stages(stages) => stages.iter().flat_map(SpanSetStage::span_filters).collect(),
+            Self::Both(sides) | Self::Either(sides) | Self::Related { sides, .. } => {
+                [sides.0.span_filters(), sides.1.span_filters()].concat()
+            }
+        }
+    }
 }
 
 /// Determines which spans a structural relation selects.

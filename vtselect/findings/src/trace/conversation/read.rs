@@ -72,9 +72,7 @@ impl TraceReader<'_> {
                 order: TraceOrder::Newest,
             },
         };
-        let QueryResult::Traces { found, .. } = self.session.execute(plan).await? else {
-            return Err(QueryError::unexpected());
-        };
+        let found = self.session.execute(plan).await?.into_traces()?;
         let ids: Vec<TraceId> = found.iter().take(MAX_TURNS).map(|found| found.trace.trace_id).collect();
         Ok(ConversationTranscript {
             earlier_until: found.get(MAX_TURNS).map(|next| next.rank.to_string()),

@@ -9,9 +9,7 @@ use crate::query::QuerySession;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{CaveatReason, QueryError};
 use common_plan::query::text_filter::TextFilter;
-use common_plan::query::traces::{
-    SpanGroupsQuery, SpanSelector, SpanSetAggregate, SpanSetScalar, SpanSetStage, SummariesQuery,
-};
+use common_plan::query::traces::{SpanGroupsQuery, SpanSetAggregate, SpanSetScalar, SpanSetStage, SummariesQuery};
 use common_plan::query::{Column, Predicate, QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter, TraceOrder};
 use futures::TryStreamExt as _;
 use std::collections::BTreeSet;
@@ -214,7 +212,7 @@ fn required_attributes(plan: &QueryPlan) -> BTreeSet<BTreeSet<Column>> {
     match &plan.shape {
         QueryShape::Summaries(SummariesQuery { stages, .. })
         | QueryShape::SpanGroups(SpanGroupsQuery { stages, .. }) => {
-            add_stage_conditions(stages, &mut conditions);
+            conditions.extend(stages.iter().flat_map(SpanSetStage::span_filters).flat_map(conjuncts));
             found.extend(stages.iter().filter_map(aggregated_columns));
         }
         QueryShape::Aggregate(query) => {
@@ -256,25 +254,6 @@ fn aggregated_columns(stage: &SpanSetStage) -> Option<BTreeSet<Column>> {
     let mut columns = BTreeSet::new();
     input.for_each_column(&mut |column| _ = columns.insert(column.clone()));
     Some(columns)
-}
-
-fn add_stage_conditions<'p>(stages: &'p [SpanSetStage], conditions: &mut Vec<&'p SpanFilter>) {
-    for stage in stages {
-        if let SpanSetStage::Select(selector) = stage {
-            add_selector_conditions(selector, conditions);
-        }
-    }
-}
-
-fn add_selector_conditions<'p>(selector: &'p SpanSelector, conditions: &mut Vec<&'p SpanFilter>) {
-    match selector {
-        SpanSelector::Spans(filter) => conditions.extend(conjuncts(filter)),
-        SpanSelector::Stages(stages) => add_stage_conditions(stages, conditions),
-        SpanSelector::Both(sides) | SpanSelector::Either(sides) | SpanSelector::Related { sides, .. } => {
-            add_selector_conditions(&sides.0, conditions);
-            add_selector_conditions(&sides.1, conditions);
-        }
-    }
 }
 
 fn conjuncts(filter: &SpanFilter) -> Vec<&SpanFilter> {

@@ -4,7 +4,7 @@
 use crate::query::QuerySession;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{CaveatReason, QueryCaveats};
-use common_plan::query::{Column, Predicate, QueryPlan, SpanField, SpanFilter};
+use common_plan::query::{QueryPlan, SpanField, SpanFilter};
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -20,12 +20,11 @@ const MIN_LONG_DURATION: Duration = Duration::from_secs(10);
 
 /// Returns a filter for the spans that take longer than `threshold`, and end from `first` to `last`, inclusive.
 pub fn long_spans_ending_in(threshold: Duration, first: u64, last: u64) -> SpanFilter {
-    let within = |field, min, max| SpanFilter::Test(Column::Field(field), Predicate::Int { min, max });
     let nanos = |duration: Duration| duration.as_nanos().cast_signed();
     // Storage prunes by the end only if its upper bound is a valid time.
     let last = i128::from(last).min(i64::MAX.into());
-    let is_long = within(SpanField::Duration, nanos(threshold) + 1, nanos(MAX_SPAN_DURATION));
-    is_long.and(within(SpanField::End, first.into(), last))
+    let is_long = SpanFilter::between(SpanField::Duration, nanos(threshold) + 1, nanos(MAX_SPAN_DURATION));
+    is_long.and(SpanFilter::between(SpanField::End, first, last))
 }
 
 /// A time range that is short enough for an alert.

@@ -21,7 +21,7 @@ use common_model::span::sampling::SamplingSigns;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{PlanHints, QueryCaveats, QueryError};
 use common_plan::query::{
-    AggregateFunction, AggregateQuery, FunctionKind, QueryPlan, QueryResult, QueryShape, SpanFilter, TraceOrder,
+    AggregateFunction, AggregateQuery, QueryPlan, QueryResult, QueryShape, SpanFilter, TraceOrder,
 };
 use futures::future::join;
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -72,11 +72,7 @@ impl QuerySession {
         }
         let count = QueryShape::Aggregate(AggregateQuery {
             by: Vec::new(),
-            functions: vec![AggregateFunction {
-                kind: FunctionKind::Count,
-                columns: Vec::new(),
-                condition: None,
-            }],
+            functions: vec![AggregateFunction::count(None)],
         });
         let filter = plan.candidate_filter().into_owned();
         if let Ok((_, caveats)) = self.probe(plan.range, filter, count).await

@@ -8,8 +8,7 @@ use common_model::value::AttrValue;
 use common_plan::contract::QueryError;
 use common_plan::query::text_filter::TextFilter;
 use common_plan::query::{
-    Column, CompareOp, Predicate, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery,
-    SpanFilter, eval,
+    Column, CompareOp, Predicate, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanFilter, eval,
 };
 
 /// Each condition has about ten variants.
@@ -72,14 +71,9 @@ impl QuerySession {
             limit: Some(1),
         });
         let widened = has_variant.and(widen(filter, &variants));
-        let (QueryResult::Rows { parts, .. }, _) = self.probe(range, widened, one_span).await? else {
-            return Err(QueryError::unexpected());
-        };
-        let span = parts.iter().find_map(|part| match part {
-            ResultRowBatch::Spans(spans) => spans.first(),
-            ResultRowBatch::Columns(_) => None,
-        });
-        Ok(span.map_or_else(Vec::new, |span| select_corrections(variants, span)))
+        let (result, _) = self.probe(range, widened, one_span).await?;
+        let span = ResultRowBatch::into_spans(result.into_rows()?).into_iter().next();
+        Ok(span.map_or_else(Vec::new, |span| select_corrections(variants, &span)))
     }
 }
 
@@ -94,18 +88,14 @@ fn select_corrections(mut variants: Vec<Variant>, span: &Span) -> Vec<Variant> {
     variants
 }
 
-/// Returns the tests of attributes that can make a span match. A negated one can only exclude spans.
-fn positive_tests(filter: &SpanFilter) -> Vec<(&Column, &Predicate)> {
-    match filter {
-        SpanFilter::And(parts) | SpanFilter::Or(parts) => parts.iter().flat_map(positive_tests).collect(),
-        SpanFilter::Test(column, predicate) if attribute_name(column).is_some() => vec![(column, predicate)],
-        _ => Vec::new(),
-    }
-}
-
 /// Returns the variants of each condition, the most similar first.
 fn variants_of(filter: &SpanFilter) -> Vec<Variant> {
-    let tests = positive_tests(filter);
+    let conditions = filter.positive_conditions().into_iter();
+    let tests = conditions.filter_map(|condition| match condition {
+        SpanFilter::Test(column, predicate) if attribute_name(column).is_some() => Some((column, predicate)),
+        _ => None,
+    });
+    let tests = Vec::from_iter(tests);
     // Nearly every query has the service, and every span has it at this level.
     let varied = tests.iter().filter(|(column, _)| **column != Column::service());
     let varied = varied.take(MAX_VARIED_CONDITIONS);

@@ -61,10 +61,7 @@ impl MessageEndpoint {
             failed: span.status_code == StatusCode::ERROR,
             downsampling_weight: span.weight(),
             sampling_weight: context.sampling_weight(span),
-            service: part(&GroupKey {
-                column: Column::service(),
-                bucket: None,
-            }),
+            service: part(&GroupKey::from(Column::service())),
             keys: side_keys.map(|by| part(&by.key)).collect(),
         }
     }
