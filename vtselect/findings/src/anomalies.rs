@@ -20,7 +20,7 @@ use super::operation_scan::{merge_rare_names, scan_operations};
 use super::operation_sketches::read_operation_sketches;
 use super::prefetch::Prefetcher;
 use super::queue_waits::{late_consumer_filter, read_queue_waits};
-use super::reader::{AnalysisReader, TraceSearchHit, count, group_number, id_filter};
+use super::reader::{AnalysisReader, TraceSearchHit, count, group_number};
 use super::root_cause::find_root_causes;
 use super::silence::find_silence;
 use super::span_sample::{SpanSample, SpanVolume, count_stored_spans};
@@ -35,7 +35,7 @@ use common_model::span::SpanKind;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::trace_sample::or_rolled_up;
-use common_plan::query::{SpanField, SpanFilter, TraceOrder};
+use common_plan::query::{SpanFilter, TraceOrder};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
@@ -515,10 +515,8 @@ impl AnomalySearch<'_> {
         let spans = if anomaly_count == 0 {
             Vec::new()
         } else {
-            let traces = id_filter(SpanField::TraceId, &self.traces_to_load);
-            places
-                .alongside(&unfiltered)
-                .spans(TimeRange::ALL, traces, MAX_LOADED_SPANS)?
+            let ids = self.traces_to_load.iter().copied();
+            places.alongside(&unfiltered).whole_traces(ids, MAX_LOADED_SPANS)?
         };
         let traces = ExampleTraces::new(&spans);
         let mut causes = find_root_causes(std::mem::take(&mut self.candidates), &traces)?;

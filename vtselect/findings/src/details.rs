@@ -4,13 +4,14 @@ use super::blame::{PlaceLevel, describe_error};
 use super::concurrent_reads::read_each;
 use super::detector::AnomalyCandidate;
 use super::example_traces::ExampleTraces;
-use super::reader::{AnalysisReader, failed, id_filter};
+use super::reader::{AnalysisReader, failed};
+use super::statistics::frequencies;
 use super::{AnomalySymptom, SpanOperation};
 use common_model::span::{Span, SpanKind};
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::derived::{self, DerivedField};
-use common_plan::query::{SpanField, SpanFilter, eval};
+use common_plan::query::{SpanFilter, eval};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -135,8 +136,7 @@ pub(super) fn find_earlier_callee(
         Err(QueryError::OverBucketLimit(_)) => return Ok(None),
         found => found?,
     };
-    let ids = id_filter(SpanField::TraceId, &found);
-    let spans = reader.unfiltered().spans(TimeRange::ALL, ids, MAX_EARLIER_SPANS)?;
+    let spans = reader.whole_traces(found.iter().copied(), MAX_EARLIER_SPANS)?;
     let traces = ExampleTraces::new(&spans);
     let first_calls = found.iter().filter_map(|trace| {
         let is_call = |span: &&Span| span.trace_id == *trace && eval::matches(&compiled_filter, *span);
@@ -153,10 +153,6 @@ pub(super) fn find_earlier_callee(
 
 /// Returns the value that more than two thirds of the spans have, if there is one.
 pub(super) fn dominant_value<S: Copy, T: Ord>(spans: &[S], value_of: impl Fn(S) -> Option<T>) -> Option<T> {
-    let mut counts: BTreeMap<T, usize> = BTreeMap::new();
-    for value in spans.iter().copied().filter_map(value_of) {
-        *counts.entry(value).or_default() += 1;
-    }
-    let dominant = counts.into_iter().find(|(_, count)| count * 3 > spans.len() * 2);
-    dominant.map(|(value, _)| value)
+    let (value, count) = frequencies(spans.iter().copied().filter_map(value_of)).next()?;
+    (count * 3 > spans.len() * 2).then_some(value)
 }

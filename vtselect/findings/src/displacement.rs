@@ -1,6 +1,7 @@
 //! Tells harm from additional traffic. A scanner or a misbehaving client raises the share of rejected requests, but the
 //! accepted ones continue. In an incident, rejected requests take their place.
 
+use super::statistics::lower_median;
 use crate::Proportion;
 use std::ops::Range;
 
@@ -35,10 +36,8 @@ impl RequestBalance {
         let steps = during.len() as f64;
         let usual = |count: fn(&Proportion) -> f64| {
             let periods = before.rchunks(STEPS_PER_PERIOD).take(USUAL_PERIODS);
-            let mut rates =
-                Vec::from_iter(periods.map(|period| period.iter().map(count).sum::<f64>() / period.len() as f64));
-            rates.sort_by(f64::total_cmp);
-            steps * rates[(rates.len() - 1) / 2]
+            let rates = periods.map(|period| period.iter().map(count).sum::<f64>() / period.len() as f64);
+            steps * lower_median(rates).unwrap_or_default()
         };
         let now: Proportion = during.iter().copied().sum();
         let expected = usual(|step| step.total - step.hits);

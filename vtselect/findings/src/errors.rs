@@ -5,9 +5,7 @@ use super::SpanOperation;
 use super::change_point::Proportion;
 use super::failures::{FailureGrouping, FailureKey};
 use super::first_seen::FirstSeenQuery;
-use super::reader::{
-    AnalysisReader, ExampleSpan, between, count, failed, group_by, group_number, id_filter, strings_filter,
-};
+use super::reader::{AnalysisReader, ExampleSpan, count, failed, group_by, group_number, id_filter, strings_filter};
 use super::time_steps::{NANOS_PER_MINUTE, TimeSteps, preceding_range};
 use super::weights::OperationWeights;
 use common_model::time::{TimeRange, UnixNanos};
@@ -188,10 +186,7 @@ impl ErrorSummaryQuery {
         let operations = candidates.iter().map(|group| group.operation.clone()).collect();
         // Other services may have ids in their names.
         let services = candidates.iter().map(|group| group.operation.service.clone());
-        let of_services = AnalysisReader {
-            filter: reader.filter.clone().and(strings_filter(Column::service(), services)),
-            ..*reader
-        };
+        let of_services = reader.restricted(strings_filter(Column::service(), services));
         let first_starts =
             query.first_starts(&of_services, TimeRange::new(earlier.start, self.range.end), &operations)?;
         let whole_range = TimeSteps::new(self.range, self.range.end.0);
@@ -232,7 +227,7 @@ fn find_examples(
     error_groups: &mut [(FailureKey, ErrorGroup)],
 ) -> Result<(), QueryError> {
     let latest = |(_, group): &(FailureKey, ErrorGroup)| {
-        between(SpanField::Start, group.last.0, group.last.0).and(group.operation.filter())
+        SpanFilter::between(SpanField::Start, group.last.0, group.last.0).and(group.operation.filter())
     };
     let filter = SpanFilter::any(error_groups.iter().map(latest).collect());
     let failures = grouping.read(reader, range, &filter, 100 * MAX_REPORTED_GROUPS)?;

@@ -2,16 +2,15 @@
 //! span, by its exact name. But the telling event may be any of them, and names are often log messages with numbers.
 
 use super::reader::{AnalysisReader, count, group_number};
+use super::statistics::frequencies;
 use common_model::span::Span;
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::number_patterns::collapse_numbers;
 use common_plan::query::text_filter::{PatternAnchor, TextFilter};
-use common_plan::query::{
-    Column, EventField, Predicate, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanFilter,
-};
+use common_plan::query::{Column, EventField, Predicate, RowOrder, SpanFilter};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use vtselect_runner::query::differences::{SpanSetCounts, SpanSetDifferences, ValueDifference};
 
 pub(super) const EVENT_NAME: Column = Column::Event {
@@ -107,26 +106,9 @@ fn frequent_names(
     selection: &SpanFilter,
 ) -> Result<Vec<String>, QueryError> {
     let filter = selection.clone().and(SpanFilter::Test(EVENT_NAME, Predicate::Exists));
-    let shape = QueryShape::Rows(RowsQuery {
-        projection: RowProjection::Spans,
-        order: RowOrder::Newest,
-        limit: Some(SAMPLED_SPANS),
-    });
-    let parts = reader.query(range, filter, shape)?.into_rows()?;
-    let mut spans = Vec::new();
-    for part in parts {
-        if let ResultRowBatch::Spans(part) = part {
-            spans.extend(part);
-        }
-    }
+    let mut spans = reader.spans(range, filter, RowOrder::Newest, SAMPLED_SPANS)?;
     // Each node returns its own newest spans.
     spans.sort_by_key(|span| Reverse(span.start));
-    let mut counts = BTreeMap::<String, usize>::new();
-    for name in spans.iter().take(SAMPLED_SPANS).flat_map(event_names) {
-        *counts.entry(name).or_default() += 1;
-    }
-    let mut counts = Vec::from_iter(counts);
-    counts.sort_by_key(|(_, spans)| Reverse(*spans));
-    counts.truncate(MAX_COUNTED_NAMES);
-    Ok(counts.into_iter().map(|(name, _)| name).collect())
+    let names = frequencies(spans.iter().take(SAMPLED_SPANS).flat_map(event_names));
+    Ok(names.take(MAX_COUNTED_NAMES).map(|(name, _)| name).collect())
 }

@@ -9,8 +9,8 @@ use common_plan::contract::QueryError;
 use common_plan::query::derived::{DerivedField, ErrorColumn, exception_type_column};
 use common_plan::query::states::StateList;
 use common_plan::query::{
-    AggregateFunction, AggregateGroups, Column, ColumnRows, FunctionKind, ResultRowBatch, RowProjection, SpanField,
-    SpanFilter,
+    AggregateFunction, AggregateGroups, Column, ColumnRows, FunctionKind, ResultRowBatch, RowOrder, RowProjection,
+    SpanField, SpanFilter,
 };
 
 /// What the failures of a group have in common. The parts that a [`FailureGrouping`] leaves out are empty.
@@ -128,7 +128,7 @@ impl FailureGrouping {
         columns.push(DerivedField::Error.column());
         columns.extend([SpanField::TraceId, SpanField::SpanId, SpanField::Start].map(Column::Field));
         let filter = failed().and(filter.clone());
-        let parts = reader.rows(range, filter, RowProjection::Columns(columns), limit)?;
+        let parts = reader.rows(range, filter, RowProjection::Columns(columns), RowOrder::Any, limit)?;
         let mut failures = Vec::new();
         for part in parts {
             if let ResultRowBatch::Columns(rows) = part {

@@ -43,7 +43,7 @@ impl<K: Ord> FirstSeenQuery<K> {
         };
         let groups = reader.aggregate(
             TimeRange::new(first.start, last.end),
-            SpanFilter::any(windows.iter().copied().map(starts_in).collect()),
+            starts_in(windows.iter().copied()),
             self.by.clone(),
             vec![field_function(FunctionKind::Min, SpanField::Start)],
         )?;

@@ -5,6 +5,7 @@ use super::blame::{Clue, ClueKind, Origin, PlaceLevel, PlaceSample, find_clues, 
 use super::detector::AnomalyCandidate;
 use super::example_traces::ExampleTraces;
 use super::root_cause::service_explains;
+use super::statistics::lower_median;
 use super::time_steps::NANOS_PER_MINUTE;
 use common_plan::contract::QueryError;
 use common_plan::schedule::maybe_yield;
@@ -145,7 +146,7 @@ fn merge_by_host(incidents: Vec<AnomalyCandidate>) -> Vec<AnomalyCandidate> {
     let mut merged = Vec::new();
     for mut group in group_related(incidents, is_on_same_host) {
         group.sort_by(|a, b| added_time(a).total_cmp(&added_time(b)));
-        let median = added_time(&group[(group.len() - 1) / 2]);
+        let median = lower_median(group.iter().map(added_time)).unwrap_or_default();
         let own_cause_nanos = MIN_OWN_CAUSE_NANOS.max(MIN_OWN_CAUSE_FACTOR * median);
         merged.extend(group.extract_if(.., |incident| added_time(incident) >= own_cause_nanos));
         merged.extend(blame_host(group));

@@ -4,14 +4,13 @@
 use super::concurrent_reads::{BackgroundRead, read_each};
 use super::correlations::{ComparedFields, find_correlations, find_trace_correlations};
 use super::detector::{AnomalyCandidate, MAX_EXAMPLES, affected_quantile};
-use super::reader::{AnalysisReader, count, field_function, group_number};
+use super::reader::{AnalysisReader, median_duration};
 use super::span_sample::SpanSample;
-use super::{AnomalySymptom, FieldValuePair, Proportion};
-use common_model::time::TimeRange;
+use super::{AnomalySymptom, FieldValuePair};
 use common_plan::contract::QueryError;
 use common_plan::query::derived::DerivedField;
 use common_plan::query::states::State;
-use common_plan::query::{AggregateGroups, FunctionKind, SpanField, SpanFilter};
+use common_plan::query::{AggregateGroups, SpanFilter};
 
 /// The sample is used if it has this many affected spans, and otherwise all spans are.
 const MIN_SAMPLED_AFFECTED_SPANS: f64 = 50.0;
@@ -111,7 +110,8 @@ fn narrow_to_label<'a>(
         value: label.into(),
     };
     let population = incident.population.clone().and(part.filter());
-    let during = count_affected(reader, incident.during, &population, &affected)?.unweighted(weight.recip());
+    let during = reader.proportion(incident.during, population.clone(), affected.clone())?;
+    let during = during.unweighted(weight.recip());
     if during.hits <= 0.0 || during.total > MAX_PART_FRACTION * finding.affected.total {
         return Ok(None);
     }
@@ -125,7 +125,8 @@ fn narrow_to_label<'a>(
         return Ok(None);
     }
     let durations = read_durations(sampled, incident, population.clone());
-    let before = count_affected(&durations.alongside(sampled), incident.before, &population, &affected)?;
+    let earlier = durations.alongside(sampled);
+    let before = earlier.proportion(incident.before, population.clone(), affected)?;
     let finding = &mut incident.finding;
     if finding.symptom.is_rejection() {
         (finding.current, finding.baseline) = (during.fraction(), before.fraction());
@@ -135,18 +136,6 @@ fn narrow_to_label<'a>(
     incident.population = population;
     (incident.change.during, incident.change.baseline) = (during, before);
     Ok(Some(durations))
-}
-
-fn count_affected(
-    reader: &AnalysisReader<'_>,
-    range: TimeRange,
-    population: &SpanFilter,
-    affected: &SpanFilter,
-) -> Result<Proportion, QueryError> {
-    let functions = vec![count(Some(affected.clone())), count(None)];
-    let groups = reader.aggregate(range, population.clone(), Vec::new(), functions)?;
-    let [hits, total] = [0, 1].map(|function| group_number(&groups, function, 0));
-    Ok(Proportion { hits, total })
 }
 
 fn read_durations<'a>(
@@ -161,9 +150,7 @@ fn read_durations<'a>(
     };
     BackgroundRead::new(reader, move |reader| {
         read_each(reader, &ranges, |reader, range| {
-            // The state answers any rank.
-            let function = field_function(FunctionKind::Quantile { at: vec![0.5] }, SpanField::Duration);
-            reader.aggregate(*range, population.clone(), Vec::new(), vec![function])
+            reader.aggregate(*range, population.clone(), Vec::new(), vec![median_duration()])
         })
     })
 }

@@ -69,6 +69,7 @@ mod senders;
 mod silence;
 mod span_comparison;
 mod span_sample;
+mod statistics;
 mod subgroups;
 mod summary;
 #[cfg(any(test, feature = "testing"))]

@@ -1,6 +1,6 @@
 //! Operations: the groups of spans that are compared with each other.
 
-use super::reader::{between, group_by, string_filter, strings_filter};
+use super::reader::{group_by, string_filter, strings_filter};
 use common_model::span::{Span, SpanKind};
 use common_plan::query::{Column, GroupKey, GroupKeyValue, Predicate, SpanField, SpanFilter, TextMatch};
 use std::sync::Arc;
@@ -104,8 +104,8 @@ fn names_filter(operations: &[&SpanOperation]) -> SpanFilter {
 
 pub(super) fn kind_filter(kind: SpanKind) -> SpanFilter {
     match u64::try_from(kind.0) {
-        Ok(kind) if kind > 0 => between(SpanField::Kind, kind, kind),
-        _ => !between(SpanField::Kind, 1, u64::MAX),
+        Ok(kind) if kind > 0 => SpanFilter::between(SpanField::Kind, kind, kind),
+        _ => !SpanFilter::between(SpanField::Kind, 1, u64::MAX),
     }
 }
 

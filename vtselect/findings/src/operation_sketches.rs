@@ -3,14 +3,14 @@
 
 use super::SpanOperation;
 use super::concurrent_reads::read_each;
-use super::reader::{AnalysisReader, count, failed, field_function, group_number};
+use super::reader::{AnalysisReader, count, failed, group_number, median_duration};
 use super::time_series::{HistogramCell, OperationSeries, bucket_power};
 use super::time_steps::TimeSteps;
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::derived::Outcome;
 use common_plan::query::states::StateList;
-use common_plan::query::{AggregateGroups, FunctionKind, SpanField, SpanFilter};
+use common_plan::query::{AggregateGroups, SpanFilter};
 use common_plan::schedule::maybe_yield;
 use std::collections::BTreeMap;
 
@@ -35,14 +35,12 @@ pub(super) fn read_operation_sketches(
     for (operation, cells) in parts.into_iter().flatten() {
         operations.entry(operation).or_default().extend(cells);
     }
-    let all_series = operations.into_iter();
-    let all_series = all_series.map(|(operation, cells)| OperationSeries::new(operation, steps, cells));
-    Ok(Some(all_series.collect()))
+    Ok(Some(OperationSeries::per_operation(steps, operations)))
 }
 
 fn read_range(reader: &AnalysisReader<'_>, steps: TimeSteps, range: TimeRange) -> Result<CellsByOperation, QueryError> {
     let by = std::iter::once(steps.group_key()).chain(SpanOperation::group_keys());
-    let durations = field_function(FunctionKind::Quantile { at: vec![0.5] }, SpanField::Duration);
+    let durations = median_duration();
     let functions = vec![durations, count(Some(failed())), count(Some(Outcome::Refused.filter()))];
     let groups = reader.aggregate(range, SpanFilter::All, by.collect(), functions)?;
     let mut operations = CellsByOperation::new();

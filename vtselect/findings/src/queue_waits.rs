@@ -58,12 +58,7 @@ pub(super) fn read_queue_waits(
         let cells = to_cells(steps.index_of_key(Some(*step)), waits);
         cells_by_operation.entry(operation).or_default().extend(cells);
     }
-    let cells_by_operation = cells_by_operation.into_iter();
-    Ok(Some(
-        cells_by_operation
-            .map(|(operation, cells)| OperationSeries::new(operation, steps, cells))
-            .collect(),
-    ))
+    Ok(Some(OperationSeries::per_operation(steps, cells_by_operation)))
 }
 
 fn to_cells(step: usize, waits: &Quantile) -> impl Iterator<Item = HistogramCell> + use<> {

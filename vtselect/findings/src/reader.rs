@@ -13,11 +13,15 @@ use common_plan::query::{
     QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField, SpanFilter, TextMatch,
     TraceOrder,
 };
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtselect_runner::query::trailing_zero_bits_regex;
 
+use super::Proportion;
 use super::SpanOperation;
 use super::executor::PlanExecutor;
+use super::time_steps::TimeSteps;
+use super::trace::{TraceOutline, build_outlines, outline_query};
 use super::weights::{MeanWeight, WeightKeys};
 
 pub(super) use common_plan::query::derived::failed_filter as failed;
@@ -126,6 +130,69 @@ impl<'a> AnalysisReader<'a> {
         self.query_groups(range, filter, QueryShape::Aggregate(AggregateQuery { by, functions }))
     }
 
+    /// Groups by the keys in `by`, followed by those of [`SpanOperation::group_keys`].
+    pub(super) fn aggregate_operations(
+        &self,
+        range: TimeRange,
+        filter: &SpanFilter,
+        mut by: Vec<GroupKey>,
+        functions: &[AggregateFunction],
+    ) -> Result<AggregateGroups, QueryError> {
+        by.extend(SpanOperation::group_keys());
+        match self.aggregate(range, filter.clone(), by.clone(), functions.to_vec()) {
+            // Span names that contain ids produce too many groups, so retry without the name.
+            Err(QueryError::OverBudget { .. }) => {
+                by.pop();
+                self.aggregate(range, filter.clone(), by, functions.to_vec())
+            }
+            groups => groups,
+        }
+    }
+
+    /// Counts the matching spans by their value in `column`.
+    pub(super) fn count_by(
+        &self,
+        range: TimeRange,
+        filter: SpanFilter,
+        column: Column,
+    ) -> Result<BTreeMap<String, f64>, QueryError> {
+        let groups = self.aggregate(range, filter, vec![column.into()], vec![count(None)])?;
+        let counts = (0..groups.len()).filter_map(|group| {
+            let value = groups.key(group).next()?.text().into_owned();
+            Some((value, group_number(&groups, 0, group)))
+        });
+        Ok(counts.collect())
+    }
+
+    /// Counts the matching spans of `range` in each step.
+    pub(super) fn count_per_step(
+        &self,
+        range: TimeRange,
+        filter: SpanFilter,
+        steps: TimeSteps,
+    ) -> Result<Vec<f64>, QueryError> {
+        let groups = self.aggregate(range, filter, vec![steps.group_key()], vec![count(None)])?;
+        let mut counts = vec![0.0; steps.count()];
+        for group in 0..groups.len() {
+            if let Some(spans) = counts.get_mut(steps.index_of_key(groups.key(group).next())) {
+                *spans += group_number(&groups, 0, group);
+            }
+        }
+        Ok(counts)
+    }
+
+    /// Returns the spans that also match `condition`, out of all matching spans.
+    pub(super) fn proportion(
+        &self,
+        range: TimeRange,
+        filter: SpanFilter,
+        condition: SpanFilter,
+    ) -> Result<Proportion, QueryError> {
+        let groups = self.aggregate(range, filter, Vec::new(), vec![count(Some(condition)), count(None)])?;
+        let [hits, total] = [0, 1].map(|function| group_number(&groups, function, 0));
+        Ok(Proportion { hits, total })
+    }
+
     /// Returns the mean weight of the matching spans, which is the factor by which sampling inflates the variance
     /// of their count. Evidence uses the count divided by this weight, because a span that represents twenty is still
     /// one observation. Must be called after counting.
@@ -195,50 +262,69 @@ impl<'a> AnalysisReader<'a> {
         limit: usize,
     ) -> Result<Vec<TraceId>, QueryError> {
         let order = TraceOrder::Newest;
-        match self.query(range, filter, QueryShape::Ranking { limit, order })? {
-            QueryResult::Traces { found, .. } => Ok(found.iter().map(|found| found.trace.trace_id).collect()),
-            _ => Err(QueryError::unexpected()),
-        }
+        let found = self.query(range, filter, QueryShape::Ranking { limit, order })?;
+        Ok(found.into_traces()?.iter().map(|found| found.trace.trace_id).collect())
     }
 
-    /// Returns up to about `limit` matching rows, in any order.
+    /// Returns up to about `limit` matching rows. Each node returns its first ones in `order`, and they are not sorted.
     pub(super) fn rows(
         &self,
         range: TimeRange,
         filter: SpanFilter,
         projection: RowProjection,
+        order: RowOrder,
         limit: usize,
     ) -> Result<Vec<ResultRowBatch>, QueryError> {
         let shape = QueryShape::Rows(RowsQuery {
             projection,
-            order: RowOrder::Any,
+            order,
             limit: Some(limit),
         });
         self.query(range, filter, shape)?.into_rows()
     }
 
-    /// Returns up to about `limit` matching spans, in any order.
-    pub(super) fn spans(&self, range: TimeRange, filter: SpanFilter, limit: usize) -> Result<Vec<Span>, QueryError> {
-        let parts = self.rows(range, filter, RowProjection::Spans, limit)?;
-        let spans = parts.into_iter().flat_map(|part| match part {
-            ResultRowBatch::Spans(spans) => spans,
-            ResultRowBatch::Columns(_) => Vec::new(),
-        });
-        Ok(spans.collect())
+    /// Like [`Self::rows`], for whole spans.
+    pub(super) fn spans(
+        &self,
+        range: TimeRange,
+        filter: SpanFilter,
+        order: RowOrder,
+        limit: usize,
+    ) -> Result<Vec<Span>, QueryError> {
+        let parts = self.rows(range, filter, RowProjection::Spans, order, limit)?;
+        Ok(ResultRowBatch::into_spans(parts))
+    }
+
+    /// Returns up to about `limit` spans of these traces, whether or not they match the filter.
+    pub(super) fn whole_traces(
+        &self,
+        ids: impl IntoIterator<Item = TraceId>,
+        limit: usize,
+    ) -> Result<Vec<Span>, QueryError> {
+        let filter = id_filter(SpanField::TraceId, ids);
+        self.unfiltered().spans(TimeRange::ALL, filter, RowOrder::Any, limit)
+    }
+
+    /// Returns the outlines of these traces. Each span gets the first of `attributes` for which it has a value.
+    pub(super) fn outlines(
+        &self,
+        range: TimeRange,
+        ids: &[TraceId],
+        attributes: Vec<Column>,
+    ) -> Result<Vec<TraceOutline>, QueryError> {
+        let shape = QueryShape::Rows(outline_query(ids, attributes));
+        let result = self.query(range, id_filter(SpanField::TraceId, ids), shape)?;
+        build_outlines(ids, &result.into_rows()?)
     }
 }
 
 pub(super) fn group_by(column: Column) -> GroupKey {
-    GroupKey { column, bucket: None }
+    column.into()
 }
 
 /// Counts the spans that match `condition`, or all spans if there is none.
 pub(super) fn count(condition: Option<SpanFilter>) -> AggregateFunction {
-    AggregateFunction {
-        kind: FunctionKind::Count,
-        columns: Vec::new(),
-        condition,
-    }
+    AggregateFunction::count(condition)
 }
 
 pub(super) fn field_function(kind: FunctionKind, field: SpanField) -> AggregateFunction {
@@ -247,6 +333,11 @@ pub(super) fn field_function(kind: FunctionKind, field: SpanField) -> AggregateF
         columns: vec![Column::Field(field)],
         condition: None,
     }
+}
+
+/// The state of this function also has all other quantiles of the durations.
+pub(super) fn median_duration() -> AggregateFunction {
+    field_function(FunctionKind::Quantile { at: vec![0.5] }, SpanField::Duration)
 }
 
 /// Returns the count or sum that a function computed for a group.
@@ -267,19 +358,14 @@ pub(super) fn group_timestamp(groups: &AggregateGroups, function: usize, group: 
     }
 }
 
-/// Matches spans whose `field` is within both bounds, inclusive.
-pub(super) fn between(field: SpanField, min: u64, max: u64) -> SpanFilter {
-    let min = min.into();
-    let max = max.into();
-    SpanFilter::Test(Column::Field(field), Predicate::Int { min, max })
-}
-
-pub(super) fn starts_in(range: TimeRange) -> SpanFilter {
-    between(SpanField::Start, range.start.0, range.end.0)
+/// Matches spans that start in any of the windows.
+pub(super) fn starts_in(windows: impl IntoIterator<Item = TimeRange>) -> SpanFilter {
+    let starts_in = |window: TimeRange| SpanFilter::between(SpanField::Start, window.start.0, window.end.0);
+    SpanFilter::any(windows.into_iter().map(starts_in).collect())
 }
 
 pub(super) fn longer_than(nanos: u64) -> SpanFilter {
-    between(SpanField::Duration, nanos.saturating_add(1), u64::MAX)
+    SpanFilter::between(SpanField::Duration, nanos.saturating_add(1), u64::MAX)
 }
 
 /// Matches spans whose `column` equals `text`. The empty string matches spans without a value.

@@ -5,16 +5,14 @@ use super::change_point::Proportion;
 use super::event_comparison::{compare_event_names, is_compared_event_field};
 use super::finding::may_be_cause;
 use super::frequent_fields::count_values;
-use super::reader::{
-    AnalysisReader, ExampleSpan, count, failed, field_function, group_by, group_number, id_filter, longer_than,
-};
+use super::reader::{AnalysisReader, ExampleSpan, count, failed, field_function, group_number, id_filter, longer_than};
+use super::statistics::upper_median;
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
 use common_plan::contract::QueryError;
 use common_plan::query::states::StateList;
 use common_plan::query::{
-    Column, DifferencesQuery, FunctionKind, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField,
-    SpanFilter, TraceOrder,
+    Column, DifferencesQuery, FunctionKind, ResultRowBatch, RowOrder, RowProjection, SpanField, SpanFilter, TraceOrder,
 };
 use common_plan::schedule::maybe_yield;
 use std::cmp::Reverse;
@@ -159,16 +157,11 @@ pub fn span_differences(
 }
 
 fn find_huge_traces(reader: &AnalysisReader<'_>, range: TimeRange) -> Result<Vec<String>, QueryError> {
-    let by = vec![group_by(Column::Field(SpanField::TraceId))];
-    let groups = reader.aggregate(range, SpanFilter::All, by, vec![count(None)])?;
-    let mut spans: Vec<f64> = (0..groups.len()).map(|group| group_number(&groups, 0, group)).collect();
-    spans.sort_by(f64::total_cmp);
-    let median = spans.get(spans.len() / 2).copied().unwrap_or_default();
-    let max_spans = (median * HUGE_TRACE_RATIOS.0).max(spans.iter().sum::<f64>() / HUGE_TRACE_RATIOS.1);
-    let huge = (0..groups.len()).filter(|group| group_number(&groups, 0, *group) > max_spans);
-    Ok(Vec::from_iter(huge.filter_map(|group| {
-        Some(groups.key(group).next()?.text().into_owned())
-    })))
+    let traces = reader.count_by(range, SpanFilter::All, Column::Field(SpanField::TraceId))?;
+    let median = upper_median(traces.values().copied(), f64::total_cmp).unwrap_or_default();
+    let max_spans = (median * HUGE_TRACE_RATIOS.0).max(traces.values().sum::<f64>() / HUGE_TRACE_RATIOS.1);
+    let huge = traces.into_iter().filter(|(_, spans)| *spans > max_spans);
+    Ok(huge.map(|(trace, _)| trace).collect())
 }
 
 fn compare_selection(
@@ -186,11 +179,7 @@ fn compare_selection(
     };
     let query = DifferencesQuery::new(selection.clone());
     let mut found = comparison.interpret(&count_values(reader, range, population.clone(), query)?);
-    let population_reader = AnalysisReader {
-        filter: reader.filter.clone().and(population.clone()),
-        ..*reader
-    };
-    compare_event_names(&population_reader, range, selection, &mut found)?;
+    compare_event_names(&reader.restricted(population.clone()), range, selection, &mut found)?;
     let weights = reader.mean_weights(range, &population, selection)?;
     let names = [Column::service(), Column::Field(SpanField::Name)];
     let fields = found.fields.into_iter();
@@ -278,20 +267,8 @@ pub fn find_example(
 /// # Errors
 /// Returns an error if a storage query fails.
 pub fn newest_start(reader: &AnalysisReader<'_>, range: TimeRange) -> Result<Option<UnixNanos>, QueryError> {
-    let shape = QueryShape::Rows(RowsQuery {
-        projection: RowProjection::Columns(vec![Column::Field(SpanField::Start)]),
-        order: RowOrder::Newest,
-        limit: Some(1),
-    });
-    let parts = reader.query(range, SpanFilter::All, shape)?.into_rows()?;
-    let parts = parts.iter().filter_map(|part| match part {
-        ResultRowBatch::Columns(rows) => Some(rows),
-        ResultRowBatch::Spans(_) => None,
-    });
+    let start = RowProjection::Columns(vec![Column::Field(SpanField::Start)]);
+    let parts = reader.rows(range, SpanFilter::All, start, RowOrder::Newest, 1)?;
     // Each node returns one row.
-    let starts = parts.flat_map(|rows| (0..rows.len).filter_map(|row| rows.columns.first()?.get(row)));
-    Ok(starts
-        .filter_map(|start| start.to_text().parse().ok())
-        .max()
-        .map(UnixNanos))
+    Ok(ResultRowBatch::max_number(&parts).map(UnixNanos))
 }

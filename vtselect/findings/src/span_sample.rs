@@ -8,7 +8,7 @@
 
 use super::detector::AnomalyCandidate;
 use super::impact::RECENT_NANOS;
-use super::reader::{AnalysisReader, count, group_number, starts_in};
+use super::reader::{AnalysisReader, starts_in};
 use super::time_series::{OperationSeries, spans_per_step};
 use super::time_steps::{NANOS_PER_MINUTE, TimeSteps};
 use common_model::ids::TraceId;
@@ -106,15 +106,10 @@ pub(super) fn count_stored_spans(
     if reader.filter == SpanFilter::All {
         return Ok(None);
     }
-    let by = vec![minutes.group_key()];
-    let groups = (reader.unfiltered()).aggregate(minutes.full_range(), SpanFilter::All, by, vec![count(None)])?;
-    let mut counts = vec![0.0; minutes.count()];
-    for group in 0..groups.len() {
-        if let Some(spans) = counts.get_mut(minutes.index_of_key(groups.key(group).next())) {
-            *spans += group_number(&groups, 0, group);
-        }
-    }
-    Ok(Some(counts))
+    let tenant = reader.unfiltered();
+    tenant
+        .count_per_step(minutes.full_range(), SpanFilter::All, minutes)
+        .map(Some)
 }
 
 impl SpanVolume {
@@ -233,8 +228,8 @@ impl SpanSample {
         if self.has_all_times() {
             return self.traces.filter();
         }
-        let windows = self.windows.iter().map(|window| starts_in(window.range));
-        self.traces.filter().and(SpanFilter::any(windows.collect()))
+        let windows = self.windows.iter().map(|window| window.range);
+        self.traces.filter().and(starts_in(windows))
     }
 
     /// Returns a reader of the sampled spans.

@@ -4,8 +4,10 @@
 use super::SpanOperation;
 use super::change_point::Proportion;
 use super::finding::FieldValuePair;
+use super::statistics::weighted_quantile;
 use super::time_steps::TimeSteps;
 use common_model::time::TimeRange;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// The spans of one time step whose values fall into the same histogram bucket.
@@ -71,6 +73,11 @@ impl OperationSeries {
         }
     }
 
+    pub(super) fn per_operation(steps: TimeSteps, cells: BTreeMap<SpanOperation, Vec<HistogramCell>>) -> Vec<Self> {
+        let to_series = |(operation, cells)| Self::new(operation, steps, cells);
+        cells.into_iter().map(to_series).collect()
+    }
+
     /// Returns the proportion of hits in each time step. `hits` counts the hits in a cell.
     pub(super) fn proportions(&self, hits: impl Fn(&HistogramCell) -> f64) -> Vec<Proportion> {
         let mut series = vec![Proportion::default(); self.steps.count()];
@@ -131,14 +138,7 @@ impl OperationSeries {
     /// Like `estimate_quantile`, for series in which the spans of each cell have the same or nearly the same value.
     pub(super) fn quantile(&self, includes_step: impl Fn(usize) -> bool, rank: f64) -> f64 {
         let cells = self.cells.iter().filter(|cell| includes_step(cell.step));
-        let mut values: Vec<(f64, f64)> = cells.map(|cell| (cell.sum / cell.count, cell.count)).collect();
-        values.sort_by(|a, b| a.0.total_cmp(&b.0));
-        let mut remaining = rank * values.iter().map(|(_, count)| count).sum::<f64>();
-        let reached = values.into_iter().find(|(_, count)| {
-            remaining -= count;
-            remaining <= 0.0
-        });
-        reached.map_or(0.0, |(value, _)| value)
+        weighted_quantile(cells.map(|cell| (cell.sum / cell.count, cell.count)), rank)
     }
 }
 

@@ -6,7 +6,7 @@ use super::change_point::Proportion;
 use super::event_comparison::{EVENT_NAME, event_names};
 use super::finding::may_be_cause;
 use super::prefetch::Prefetcher;
-use super::reader::{AnalysisReader, TraceSearchHit, id_filter};
+use super::reader::{AnalysisReader, TraceSearchHit};
 use super::trace_sample::{limit_total_spans, sample_similar_traces, sample_traces};
 use super::{FieldValuePair, SpanOperation};
 use common_model::span::Span;
@@ -110,10 +110,8 @@ fn count_traces_by_value(
     traces: &[TraceSearchHit],
     values_of: fn(&Span) -> Vec<(Column, AttrValue)>,
 ) -> Result<TraceCountsByValue, QueryError> {
-    let ids = id_filter(SpanField::TraceId, traces.iter().map(|found| found.example.trace));
-    let mut spans = reader
-        .unfiltered()
-        .spans(TimeRange::ALL, ids, 2 * MAX_SPANS_PER_SIDE as usize)?;
+    let ids = traces.iter().map(|found| found.example.trace);
+    let mut spans = reader.whole_traces(ids, 2 * MAX_SPANS_PER_SIDE as usize)?;
     let selected: HashMap<_, &SpanOperation> = traces.iter().map(|f| (f.example.trace, &f.operation)).collect();
     spans.sort_by_key(|span| span.trace_id);
     let mut counts = TraceCountsByValue::new();

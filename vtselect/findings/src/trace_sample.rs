@@ -1,14 +1,13 @@
 //! Samples traces for comparisons. The baseline sample must have the same mix of operations as the traces it is
 //! compared with. Otherwise the comparison would only show the differences between operations.
 
-use super::SpanOperation;
 use super::reader::{AnalysisReader, TraceSearchHit, trace_sampling_filter};
+use super::statistics::frequencies;
 use super::window_sample::{SampleSize, WindowSample};
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::{SpanFilter, TraceOrder};
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Only this many of the most frequent operations are matched, because each costs one search.
 const MAX_MATCHED_OPERATIONS: usize = 8;
@@ -56,15 +55,10 @@ pub(super) fn sample_similar_traces(
     filter: &SpanFilter,
     max_traces: usize,
 ) -> Result<Vec<TraceSearchHit>, QueryError> {
-    let mut counts: BTreeMap<&SpanOperation, usize> = BTreeMap::new();
-    for found in reference {
-        *counts.entry(&found.operation).or_default() += 1;
-    }
-    let mut counts: Vec<(&SpanOperation, usize)> = counts.into_iter().collect();
-    counts.sort_by_key(|(_, count)| Reverse(*count));
+    let operations = frequencies(reference.iter().map(|found| &found.operation));
     let mut seen: BTreeSet<_> = reference.iter().map(|found| found.example.trace).collect();
     let mut similar = Vec::new();
-    for (operation, count) in counts.into_iter().take(MAX_MATCHED_OPERATIONS) {
+    for (operation, count) in operations.take(MAX_MATCHED_OPERATIONS) {
         let quota = (max_traces * count).div_ceil(reference.len());
         let found = sample_traces(reader, range, operation.filter().and(filter.clone()), quota)?;
         similar.extend(found.into_iter().filter(|found| seen.insert(found.example.trace)));

@@ -147,16 +147,8 @@ impl OperationWeights {
             return Ok(weights);
         };
         let mut by = vec![steps.group_key()];
-        by.extend(weight_keys.keys.iter().cloned().chain(SpanOperation::group_keys()));
-        let aggregate = |by| reader.aggregate(range, filter.clone(), by, vec![count(None), count(Some(failed()))]);
-        let groups = match aggregate(by.clone()) {
-            // Span names that contain ids produce too many groups, so retry without the name.
-            Err(QueryError::OverBudget { .. }) => {
-                by.pop();
-                aggregate(by)
-            }
-            groups => groups,
-        }?;
+        by.extend(weight_keys.keys.iter().cloned());
+        let groups = reader.aggregate_operations(range, filter, by, &[count(None), count(Some(failed()))])?;
         for group in 0..groups.len() {
             if group % 1024 == 0 {
                 maybe_yield()?;

@@ -2,7 +2,7 @@
 //! opens, so the sample consists of a few windows of time. They lie at equal distances among the matching spans, so a
 //! short burst gets its share.
 
-use super::reader::{AnalysisReader, count, group_number, starts_in};
+use super::reader::{AnalysisReader, starts_in};
 use super::time_steps::{NANOS_PER_MINUTE, TimeSteps};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
@@ -91,18 +91,13 @@ fn count_by_step(
     filter: &SpanFilter,
 ) -> Result<Vec<CountedStep>, QueryError> {
     let steps = TimeSteps::in_whole_minutes(range, STEP_COUNT);
-    let groups = reader.aggregate(range, filter.clone(), vec![steps.group_key()], vec![count(None)])?;
-    let counted = (0..groups.len()).map(|group| {
-        let index = steps.index_of_key(groups.key(group).next());
+    let counts = reader.count_per_step(range, filter.clone(), steps)?;
+    let counted = counts.into_iter().enumerate().map(|(index, spans)| {
         let step = steps.range(&(index..index + 1));
-        CountedStep {
-            range: TimeRange::new(step.start.max(range.start), step.end),
-            spans: group_number(&groups, 0, group),
-        }
+        let range = TimeRange::new(step.start.max(range.start), step.end);
+        CountedStep { range, spans }
     });
-    let mut counted: Vec<CountedStep> = counted.filter(|step| step.spans > 0.0).collect();
-    counted.sort_by_key(|step| step.range.start);
-    Ok(counted)
+    Ok(counted.filter(|step| step.spans > 0.0).collect())
 }
 
 fn length(range: TimeRange) -> u64 {
@@ -119,12 +114,7 @@ fn window_filter(steps: &[CountedStep], window_count: u64, fraction: f64) -> Spa
     if fraction >= 1.0 || steps.is_empty() {
         return SpanFilter::All;
     }
-    SpanFilter::any(
-        windows(steps, window_count, fraction)
-            .into_iter()
-            .map(starts_in)
-            .collect(),
-    )
+    starts_in(windows(steps, window_count, fraction))
 }
 
 /// Divides the spans into equal parts, and returns the times of a `fraction` in the middle of each.

@@ -4,6 +4,7 @@ use super::origin::{Origin, OriginEvidence, describe_error};
 use super::places::{PlaceLevel, PlaceSample};
 use crate::Proportion;
 use crate::details::dominant_value;
+use crate::statistics::upper_median;
 use crate::text::format_duration;
 use common_model::span::SpanKind;
 use common_plan::query::derived::{self, Outcome};
@@ -142,9 +143,7 @@ fn common_delay(origins: &[&Origin<'_>]) -> Option<ClueKind> {
         OriginEvidence::Delay { nanos, .. } => Some(nanos),
         _ => None,
     };
-    let mut delays = Vec::from_iter(origins.iter().filter_map(|origin| delay_of(origin)));
-    delays.sort_by(f64::total_cmp);
-    let median = *delays.get(delays.len() / 2)?;
+    let median = upper_median(origins.iter().filter_map(|origin| delay_of(origin)), f64::total_cmp)?;
     dominant_value(origins, |origin| is_same_delay(delay_of(origin)?, median).then_some(()))?;
     Some(ClueKind::Delay(median))
 }

@@ -7,7 +7,7 @@ use common_model::span::{Span, SpanKind};
 use common_model::time::TimeRange;
 use common_model::value::{AttrValue, find_path};
 use common_plan::contract::QueryError;
-use common_plan::query::{QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanFilter};
+use common_plan::query::{RowOrder, SpanFilter};
 
 const SAMPLED_REQUESTS: usize = 200;
 
@@ -55,19 +55,8 @@ pub(crate) struct PlaceSample {
 impl PlaceSample {
     pub(crate) fn read(reader: &AnalysisReader<'_>, range: TimeRange) -> Result<Self, QueryError> {
         let filter = SpanFilter::any([SpanKind::SERVER, SpanKind::CONSUMER].map(kind_filter).into());
-        let shape = QueryShape::Rows(RowsQuery {
-            projection: RowProjection::Spans,
-            order: RowOrder::Newest,
-            limit: Some(SAMPLED_REQUESTS),
-        });
-        let parts = reader.query(range, filter, shape)?.into_rows()?;
-        let requests = parts.into_iter().flat_map(|part| match part {
-            ResultRowBatch::Spans(spans) => spans,
-            ResultRowBatch::Columns(_) => Vec::new(),
-        });
-        Ok(Self {
-            requests: requests.collect(),
-        })
+        let requests = reader.spans(range, filter, RowOrder::Newest, SAMPLED_REQUESTS)?;
+        Ok(Self { requests })
     }
 
     /// Returns the proportion of a place among the requests that record their place at its level.

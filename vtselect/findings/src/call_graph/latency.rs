@@ -4,7 +4,7 @@
 //! blamed first, and its hops are then removed from the other services. Slow hops from several callers thus implicate
 //! the callee, and slow hops to several callees implicate the caller.
 
-use super::measurements::{ServiceMeasurements, TimeMeasurement, measure_services, median, summarize_groups};
+use super::measurements::{ServiceMeasurements, TimeMeasurement, measure_services, summarize_groups};
 use super::requests::TraceCalls;
 use super::{AffectedSpans, is_large};
 use crate::AnomalySymptom;
@@ -12,6 +12,7 @@ use crate::change_point::{Proportion, ProportionChange, find_changes};
 use crate::details::dominant_value;
 use crate::detector::{AnomalyCandidate, required_evidence_for};
 use crate::impact::{harm_per_span, recent_impact};
+use crate::statistics::lower_median;
 use crate::time_steps::TimeSteps;
 use common_plan::contract::QueryError;
 use common_plan::schedule::maybe_yield;
@@ -114,12 +115,10 @@ impl<'m> ThresholdTest<'m> {
         let during = later.iter().take_while(|m| m.step < change.steps.end);
         let hits: Vec<&TimeMeasurement<'m>> = during.filter(|m| self.is_hit(m)).collect();
         let baselines = summarize_groups(before, |values| {
-            median(values.rchunks_mut(BASELINE_MEASUREMENTS).next()?)
+            lower_median(values.iter().rev().take(BASELINE_MEASUREMENTS).copied())
         });
-        let baseline = median(&mut Vec::from_iter(
-            hits.iter().filter_map(|hit| baselines.get(&hit.group).copied()),
-        ))?;
-        let current = median(&mut Vec::from_iter(hits.iter().map(|hit| hit.nanos)))?;
+        let baseline = lower_median(hits.iter().filter_map(|hit| baselines.get(&hit.group).copied()))?;
+        let current = lower_median(hits.iter().map(|hit| hit.nanos))?;
         let affected = AffectedSpans(hits.iter().map(|hit| hit.span).collect());
         if current < MIN_INCREASE_FACTOR * baseline || !affected.is_lasting(&change) {
             return None;

@@ -3,6 +3,7 @@
 
 use super::requests::{SampledSpan, TraceCalls};
 use crate::AnomalySymptom;
+use crate::statistics::lower_median;
 use crate::time_steps::TimeSteps;
 use common_plan::contract::QueryError;
 use common_plan::query::derived::Outcome;
@@ -100,9 +101,9 @@ fn measure_trace<'t>(trace: &TraceCalls<'t>, steps: TimeSteps) -> Vec<(AnomalySy
 
 /// A rare operation may take any time, so it is dropped. A rare hop is kept, because hops normally take next to none.
 fn set_typical_values(symptom: AnomalySymptom, measurements: &mut Vec<TimeMeasurement<'_>>) {
-    let oldest_quarter = |values: &mut [f64]| {
+    let oldest_quarter = |values: &[f64]| {
         let count = (values.len() / 4).max(MIN_GROUP_SIZE);
-        median(values.get_mut(..count)?)
+        lower_median(values.get(..count)?.iter().copied())
     };
     let typical = summarize_groups(measurements, oldest_quarter);
     measurements.retain_mut(|measurement| {
@@ -115,7 +116,7 @@ fn set_typical_values(symptom: AnomalySymptom, measurements: &mut Vec<TimeMeasur
 /// Applies `summarize` to the values of each group, oldest first.
 pub(super) fn summarize_groups(
     measurements: &[TimeMeasurement<'_>],
-    summarize: impl Fn(&mut [f64]) -> Option<f64>,
+    summarize: impl Fn(&[f64]) -> Option<f64>,
 ) -> HashMap<u32, f64> {
     let mut groups: HashMap<u32, Vec<f64>> = HashMap::new();
     for measurement in measurements {
@@ -123,12 +124,6 @@ pub(super) fn summarize_groups(
     }
     let groups = groups.into_iter();
     groups
-        .filter_map(|(group, mut values)| Some((group, summarize(&mut values)?)))
+        .filter_map(|(group, values)| Some((group, summarize(&values)?)))
         .collect()
-}
-
-/// Returns the median, and reorders the values.
-pub(super) fn median(values: &mut [f64]) -> Option<f64> {
-    let middle = values.len().checked_sub(1)? / 2;
-    Some(*values.select_nth_unstable_by(middle, f64::total_cmp).1)
 }

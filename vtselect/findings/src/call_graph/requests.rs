@@ -76,17 +76,9 @@ impl ServiceRequest<'_> {
     /// Returns the nanoseconds during which the request waited for no call. It does not matter below which span a call
     /// was recorded, so a span that waits for its sibling adds nothing.
     pub(super) fn self_time(&self) -> i64 {
-        let entry = self.entry.outline();
         let mut waits = self.waits.clone();
         waits.sort_by_key(|wait| wait.start);
-        let mut covered_until = entry.start;
-        let mut waited = 0;
-        for wait in waits {
-            let end = wait.end.min(entry.end());
-            waited += (end - wait.start.max(covered_until)).max(0);
-            covered_until = covered_until.max(end);
-        }
-        entry.duration - waited
+        self.entry.outline().time_outside(waits)
     }
 }
 

@@ -4,13 +4,13 @@ use crate::concurrent_reads::read_each;
 use crate::reader::{AnalysisReader, count, group_by, group_number, id_filter};
 use crate::span_sample::{SpanVolume, TimeWindow, TraceShare};
 use crate::time_steps::NANOS_PER_MINUTE;
-use crate::trace::{TraceOutline, build_outlines, outline_query};
+use crate::trace::TraceOutline;
 use crate::weights::WeightKeys;
 use common_model::ids::TraceId;
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::derived::DerivedField;
-use common_plan::query::{Column, GroupKeyValue, QueryShape, SpanField, SpanFilter};
+use common_plan::query::{Column, GroupKeyValue, SpanField, SpanFilter};
 use hashbrown::{HashMap, HashSet};
 use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -205,12 +205,9 @@ pub(super) fn read_outlines(
     let TraceSelection { range, filter, periods } = selection;
     let reader = AnalysisReader { filter, ..*reader };
     let ids: Vec<TraceId> = periods.iter().flatten().map(|trace| trace.id).collect();
-    let shape = QueryShape::Rows(outline_query(&ids, vec![DerivedField::Peer.column()]));
-    let parts = reader
-        .query(range, id_filter(SpanField::TraceId, &ids), shape)?
-        .into_rows()?;
+    let outlines = reader.outlines(range, &ids, vec![DerivedField::Peer.column()])?;
     let weights: HashMap<TraceId, f64> = periods.iter().flatten().map(|trace| (trace.id, trace.weight)).collect();
-    let traces = build_outlines(&ids, &parts)?.into_iter().filter_map(|outline| {
+    let traces = outlines.into_iter().filter_map(|outline| {
         let weight = *weights.get(&outline.id)?;
         Some(SampledTrace { outline, weight })
     });

@@ -8,12 +8,12 @@ use crate::blame::{Clue, ClueKind, Origin, PlaceSample, find_clues};
 use crate::details::find_earlier_callee;
 use crate::environment::namespace_of;
 use crate::example_traces::ExampleTraces;
-use crate::reader::{AnalysisReader, ExampleSpan, TraceSearchHit, failed, id_filter};
+use crate::reader::{AnalysisReader, ExampleSpan, TraceSearchHit, failed};
 use crate::{AnomalySymptom, SpanOperation};
 use common_model::span::Span;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
-use common_plan::query::{SpanField, SpanFilter, TraceOrder, derived};
+use common_plan::query::{SpanFilter, TraceOrder, derived};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -203,9 +203,9 @@ impl LoadedTraces {
         let mut found = reader.search(range, filter, TraceOrder::Newest, INSPECTED_TRACES)?;
         let is_isolated = matches!(found.len(), 1 | 2);
         found.retain(|found| found.span_count <= MAX_SPANS_PER_TRACE);
-        let ids = id_filter(SpanField::TraceId, found.iter().map(|found| found.example.trace));
+        let ids = found.iter().map(|found| found.example.trace);
         Ok(Self {
-            spans: reader.unfiltered().spans(TimeRange::ALL, ids, MAX_LOADED_SPANS)?,
+            spans: reader.whole_traces(ids, MAX_LOADED_SPANS)?,
             found,
             is_isolated,
         })

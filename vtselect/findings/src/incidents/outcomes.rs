@@ -1,17 +1,17 @@
 //! Reads how requests have ended: how many were unsuccessful, and how long the others took or waited in their queue.
 
 use super::harm_type::HarmType;
-use super::requests::aggregate_operations;
 use super::severity::{LONGEST_WINDOW, SHORTEST_STEP, WINDOW_PARTS};
 use super::{Evaluation, MINUTE, steps_before};
 use crate::queue_waits::read_queue_waits;
-use crate::reader::{count, field_function, group_number, starts_in};
+use crate::reader::{count, group_number, median_duration, starts_in};
+use crate::statistics::weighted_quantile;
 use crate::time_steps::TimeSteps;
 use crate::{Proportion, SpanOperation};
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::states::StateList;
-use common_plan::query::{AggregateFunction, AggregateGroups, FunctionKind, SpanField, SpanFilter};
+use common_plan::query::{AggregateFunction, AggregateGroups, SpanFilter};
 use common_plan::schedule::maybe_yield;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -65,12 +65,8 @@ impl Outcomes {
     }
 
     pub(super) fn median_nanos(&self) -> f64 {
-        let mut remaining = self.times.values().sum::<f64>() / 2.0;
-        let median = self.times.iter().find(|(_, requests)| {
-            remaining -= *requests;
-            remaining <= 0.0
-        });
-        median.map_or(0.0, |(bucket, _)| (f64::from(*bucket) / BUCKETS_PER_DOUBLING).exp2())
+        let nanos = |bucket: u16| (f64::from(bucket) / BUCKETS_PER_DOUBLING).exp2();
+        weighted_quantile(self.times.iter().map(|(bucket, count)| (nanos(*bucket), *count)), 0.5)
     }
 }
 
@@ -103,10 +99,10 @@ impl OutcomeTable {
         if harm_type == HarmType::Waiting {
             return Self::read_waits(evaluation, SpanFilter::All, steps);
         }
-        let groups = aggregate_operations(
-            &evaluation.reader,
+        let groups = evaluation.reader.aggregate_operations(
+            steps.full_range(),
             &harm_type.population(),
-            steps,
+            vec![steps.group_key()],
             &outcome_functions(harm_type),
         )?;
         let mut table = Self::empty(steps);
@@ -152,8 +148,8 @@ impl OutcomeTable {
         let sampled_time = Duration::from_secs_f64(MAX_SPANS_PER_WAIT_STEP / evaluation.spans_per_second.max(1.0));
         if sampled_time < Duration::from_nanos(steps.length()) {
             let ends = (0..steps.count()).map(|step| steps.range(&(step..step + 1)).end);
-            let windows = ends.map(|end| starts_in(TimeRange::new(end.saturating_sub(sampled_time), end)));
-            filter = filter.and(SpanFilter::any(windows.collect()));
+            let windows = ends.map(|end| TimeRange::new(end.saturating_sub(sampled_time), end));
+            filter = filter.and(starts_in(windows));
         }
         let mut table = Self::empty(steps);
         for series in read_queue_waits(&evaluation.reader.restricted(filter), steps)?.unwrap_or_default() {
@@ -210,7 +206,7 @@ fn outcome_functions(harm_type: HarmType) -> Vec<AggregateFunction> {
         HarmType::Refused | HarmType::FailedInside => count(successful),
         _ => AggregateFunction {
             condition: successful,
-            ..field_function(FunctionKind::Quantile { at: vec![0.5] }, SpanField::Duration)
+            ..median_duration()
         },
     };
     vec![successes, count(Some(harm_type.unsuccessful()))]

@@ -8,7 +8,7 @@ use crate::time_series::{HistogramCell, OperationSeries, spans_per_step};
 use crate::time_steps::TimeSteps;
 use common_model::span::{Span, SpanKind};
 use common_plan::contract::QueryError;
-use common_plan::query::{AggregateFunction, AggregateGroups, SpanFilter, derived};
+use common_plan::query::{SpanFilter, derived};
 use std::collections::BTreeMap;
 
 /// The last word in the name of a probe or a scrape.
@@ -86,31 +86,13 @@ pub(super) fn is_idle_stream<'s>(request: &'s Span, traces: &ExampleTraces<'s>) 
     is_stream && 2.0 * traces.self_time(request) > request.duration_nanos() as f64
 }
 
-/// Groups the spans of a population by step and operation.
-pub(super) fn aggregate_operations(
-    reader: &AnalysisReader<'_>,
-    population: &SpanFilter,
-    steps: TimeSteps,
-    functions: &[AggregateFunction],
-) -> Result<AggregateGroups, QueryError> {
-    let mut by = Vec::from_iter(std::iter::once(steps.group_key()).chain(SpanOperation::group_keys()));
-    let aggregate = |by| reader.aggregate(steps.full_range(), population.clone(), by, functions.to_vec());
-    match aggregate(by.clone()) {
-        // Span names that contain ids produce too many groups, so retry without the name.
-        Err(QueryError::OverBudget { .. }) => {
-            by.pop();
-            aggregate(by)
-        }
-        groups => groups,
-    }
-}
-
 /// Returns the number of requests per operation and step. The series have no durations, and no span is in two of them.
 pub(super) fn count_requests(
     reader: &AnalysisReader<'_>,
     steps: TimeSteps,
 ) -> Result<Vec<OperationSeries>, QueryError> {
-    let groups = aggregate_operations(reader, &request_filter(), steps, &[count(None)])?;
+    let by = vec![steps.group_key()];
+    let groups = reader.aggregate_operations(steps.full_range(), &request_filter(), by, &[count(None)])?;
     let mut cells: BTreeMap<SpanOperation, Vec<HistogramCell>> = BTreeMap::new();
     for group in 0..groups.len() {
         let mut key = groups.key(group);
@@ -120,8 +102,7 @@ pub(super) fn count_requests(
             .or_default()
             .push(cell);
     }
-    let to_series = |(operation, cells)| OperationSeries::new(operation, steps, cells);
-    Ok(cells.into_iter().map(to_series).collect())
+    Ok(OperationSeries::per_operation(steps, cells))
 }
 
 /// Returns the requests per step of an operation, or of all operations, without health checks.

@@ -3,10 +3,10 @@
 
 use crate::reader::{AnalysisReader, count, field_function, group_by, group_timestamp, string_filter};
 use crate::span_comparison::newest_start;
+use crate::time_steps::TimeSteps;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
-use common_plan::query::scalar::{BucketSize, BucketSpec};
-use common_plan::query::{Column, FunctionKind, GroupKey, GroupKeyValue, SpanField, SpanFilter};
+use common_plan::query::{Column, FunctionKind, GroupKeyValue, SpanField, SpanFilter};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -70,13 +70,7 @@ fn latest_intervals(
     reader: &AnalysisReader<'_>,
     range: TimeRange,
 ) -> Result<BTreeMap<Arc<str>, TimeRange>, QueryError> {
-    let interval_key = GroupKey {
-        column: Column::Field(SpanField::Start),
-        bucket: Some(BucketSpec {
-            size: BucketSize::Number(INTERVAL_NANOS as f64),
-            offset: 0.0,
-        }),
-    };
+    let interval_key = TimeSteps::new(range, INTERVAL_NANOS).group_key();
     let by = vec![group_by(Column::service()), interval_key];
     let groups = reader.aggregate(range, SpanFilter::All, by, vec![count(None)])?;
     let mut intervals: BTreeMap<Arc<str>, TimeRange> = BTreeMap::new();
@@ -108,8 +102,8 @@ fn look_up_spans(
     for (service, interval) in intervals {
         let mut exact = None;
         if found.len() < MAX_EXACT_LOOKUPS {
-            let filter = reader.filter.clone().and(string_filter(Column::service(), &service));
-            exact = newest_start(&AnalysisReader { filter, ..*reader }, interval)?;
+            let of_service = reader.restricted(string_filter(Column::service(), &service));
+            exact = newest_start(&of_service, interval)?;
         }
         let span = LastSpan {
             start: exact.unwrap_or(interval.start),
@@ -121,8 +115,5 @@ fn look_up_spans(
 }
 
 fn service_name(key: Option<GroupKeyValue<'_>>) -> Arc<str> {
-    match key {
-        None | Some(GroupKeyValue::Text("")) => Arc::default(),
-        Some(value) => Arc::from(value.text()),
-    }
+    key.map(GroupKeyValue::text).unwrap_or_default().into()
 }

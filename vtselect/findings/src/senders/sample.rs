@@ -1,13 +1,13 @@
 //! Finds missing parents and clock offsets in a sample of whole traces. The sample is taken in rounds, each for the
 //! services that earlier rounds saw too rarely, so that a busy service does not crowd out the others.
 
-use crate::reader::{AnalysisReader, id_filter, string_filter};
-use crate::trace::{AnalyzedTrace, OutlineParent, build_outlines, outline_query};
+use crate::reader::{AnalysisReader, strings_filter};
+use crate::trace::{AnalyzedTrace, OutlineParent};
 use crate::trace_sample::limit_total_spans;
 use common_model::ids::{SpanId, TraceId};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
-use common_plan::query::{Column, Predicate, QueryShape, SpanField, SpanFilter, TextMatch, TraceOrder};
+use common_plan::query::{Column, TraceOrder};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,7 +66,8 @@ pub(super) fn sample_senders(
         }
         // The search may find the traces of earlier rounds again.
         let limit = TRACES_PER_ROUND + seen.len();
-        let mut hits = reader.search(range, services_filter(&pending), TraceOrder::Newest, limit)?;
+        let services = strings_filter(Column::service(), pending.clone());
+        let mut hits = reader.search(range, services, TraceOrder::Newest, limit)?;
         let is_exhausted = hits.len() < limit;
         hits.retain(|hit| !seen.contains(&hit.example.trace));
         let new_traces = hits.len();
@@ -76,10 +77,7 @@ pub(super) fn sample_senders(
         if ids.is_empty() {
             break;
         }
-        let shape = QueryShape::Rows(outline_query(&ids, Vec::new()));
-        let filter = id_filter(SpanField::TraceId, &ids);
-        let parts = reader.unfiltered().query(TimeRange::ALL, filter, shape)?.into_rows()?;
-        for outline in build_outlines(&ids, &parts)? {
+        for outline in reader.unfiltered().outlines(TimeRange::ALL, &ids, Vec::new())? {
             add_trace(&mut samples, &AnalyzedTrace::new(outline)?, &finished);
         }
         if is_exhausted && ids.len() == new_traces {
@@ -94,15 +92,6 @@ pub(super) fn sample_senders(
         sample.clock_offsets.sort_by_key(|offset| offset.nanos);
     }
     Ok(samples)
-}
-
-fn services_filter(services: &[Arc<str>]) -> SpanFilter {
-    let names = Predicate::Text(TextMatch::In(services.to_vec()));
-    let mut alternatives = vec![SpanFilter::Test(Column::service(), names)];
-    if services.iter().any(|service| service.is_empty()) {
-        alternatives.push(string_filter(Column::service(), ""));
-    }
-    SpanFilter::any(alternatives)
 }
 
 /// Adds a trace to the samples of its services. The `finished` ones are skipped, because the trace was selected for

@@ -8,8 +8,8 @@ use crate::detector::AnomalyCandidate;
 use crate::operation::kind_filter;
 use crate::operation_scan::{aggregate_histograms, read_cell};
 use crate::prefetch::Prefetcher;
-use crate::reader::{AnalysisReader, count, failed, group_number};
-use crate::time_series::OperationSeries;
+use crate::reader::{AnalysisReader, failed};
+use crate::time_series::{OperationSeries, spans_per_step};
 use crate::time_steps::TimeSteps;
 use crate::{AnomalyFinding, AnomalySymptom, Proportion, SpanOperation};
 use common_model::span::SpanKind;
@@ -75,11 +75,7 @@ pub(super) fn find_stopped_receivers(all_series: &[OperationSeries]) -> Vec<Stop
 impl StoppedReceiver {
     fn from_series(operation: SpanOperation, parts: &[&OperationSeries]) -> Option<Self> {
         let steps = parts.first()?.steps;
-        let mut counts = vec![0.0; steps.count()];
-        for cell in parts.iter().flat_map(|series| &series.cells) {
-            *counts.get_mut(cell.step)? += cell.count;
-        }
-        let period = SilentPeriod::from_counts(steps, counts)?;
+        let period = SilentPeriod::from_counts(steps, spans_per_step(parts.iter().copied(), steps))?;
         let minutes = minutes_in(period.range());
         if minutes < MIN_SILENT_MINUTES + MIN_PAUSE_FACTOR * period.longest_ordinary_pause() as f64
             || minutes * period.usual_rate() < MIN_MISSING_SPANS
@@ -114,7 +110,11 @@ impl StoppedReceiver {
         prefetcher.queue(reader, |reader| Senders::read(reader, &self.operation, usual, history));
 
         // The series may have been filtered.
-        if count_failures(reader, self.period.range(), self.operation.filter())?.total > 0.0 {
+        if reader
+            .proportion(self.period.range(), self.operation.filter(), failed())?
+            .total
+            > 0.0
+        {
             return Ok(None);
         }
         if !self.is_anything_sent(&reader.unfiltered())? {
@@ -134,8 +134,8 @@ impl StoppedReceiver {
         let before = self.window_until(senders.oldest_start);
         let reader = &reader.unfiltered();
         prefetcher.queue(reader, |reader| self.is_finished_job(reader, &senders));
-        prefetcher.queue(reader, |reader| count_failures(reader, before, senders.filter()));
-        let failures = count_failures(reader, recent, senders.filter())?;
+        prefetcher.queue(reader, |reader| reader.proportion(before, senders.filter(), failed()));
+        let failures = reader.proportion(recent, senders.filter(), failed())?;
         if failures.total <= 0.0
             || failures.fraction() > MAX_FAILED_FRACTION
             || self.is_finished_job(reader, &senders)?
@@ -159,7 +159,7 @@ impl StoppedReceiver {
             return Ok(None);
         }
         let rate = (failures.total - failures.hits) / minutes_in(recent);
-        let earlier_rate = count_failures(reader, before, senders.filter())?.total / minutes_in(before);
+        let earlier_rate = reader.proportion(before, senders.filter(), failed())?.total / minutes_in(before);
         if rate < (baseline.fraction() + MIN_REMAINING_TRAFFIC) * earlier_rate {
             return Ok(None);
         }
@@ -192,7 +192,7 @@ impl StoppedReceiver {
         let TimeRange { start, end } = self.period.range();
         let middle = UnixNanos(start.0.midpoint(self.settled_until.0));
         let is_sent = SpanFilter::any([SpanKind::CLIENT, SpanKind::PRODUCER].map(kind_filter).into());
-        Ok(count_failures(reader, TimeRange::new(middle, end), is_sent)?.total > 0.0)
+        Ok(reader.proportion(TimeRange::new(middle, end), is_sent, failed())?.total > 0.0)
     }
 
     fn read_duration(&self, reader: &AnalysisReader<'_>, range: TimeRange) -> Result<Duration, QueryError> {
@@ -217,7 +217,7 @@ impl StoppedReceiver {
             Some(started) if self.operation.kind == SpanKind::CONSUMER => {
                 let pause = Duration::from_secs(60 * self.period.longest_ordinary_pause() as u64);
                 let before_start = self.window_until(started.saturating_sub(EXPORT_DELAY + pause));
-                Ok(count_failures(reader, before_start, senders.filter())?.total > 0.0)
+                Ok(reader.proportion(before_start, senders.filter(), failed())?.total > 0.0)
             }
             _ => Ok(false),
         }
@@ -247,13 +247,4 @@ impl StoppedReceiver {
         }
         (baseline, current)
     }
-}
-
-/// Returns the failed spans out of all spans that match `filter`.
-fn count_failures(reader: &AnalysisReader<'_>, range: TimeRange, filter: SpanFilter) -> Result<Proportion, QueryError> {
-    let groups = reader.aggregate(range, filter, Vec::new(), vec![count(Some(failed())), count(None)])?;
-    Ok(Proportion {
-        hits: group_number(&groups, 0, 0),
-        total: group_number(&groups, 1, 0),
-    })
 }

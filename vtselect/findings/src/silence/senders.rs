@@ -5,15 +5,15 @@ use crate::concurrent_reads::BackgroundRead;
 use crate::environment::{environment_filter, environment_of};
 use crate::operation::kind_filter;
 use crate::reader::{AnalysisReader, ExampleSpan, id_filter};
+use crate::statistics::frequencies;
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::{Span, SpanKind};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::derived::{self, DerivedField};
 use common_plan::query::graph::message_links;
-use common_plan::query::{Column, LinkField, Predicate, SpanField, SpanFilter, TextMatch, TraceOrder};
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use common_plan::query::{Column, LinkField, Predicate, RowOrder, SpanField, SpanFilter, TextMatch, TraceOrder};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -60,14 +60,11 @@ impl Senders {
             span.kind == SpanKind::PRODUCER || span.kind == SpanKind::CLIENT && span.service_name() != *receiver.service
         });
 
-        let mut counts: BTreeMap<(SpanOperation, Option<String>), usize> = BTreeMap::new();
-        for span in &sent {
-            let sender = (SpanOperation::from_span(span), derived::peer(span));
-            *counts.entry(sender).or_default() += 1;
-        }
-        let mut counts = Vec::from_iter(counts);
-        counts.sort_by_key(|(_, count)| Reverse(*count));
-        let operations = counts.into_iter().take(MAX_SENDERS).map(|(sender, _)| sender).collect();
+        let senders = frequencies(
+            sent.iter()
+                .map(|span| (SpanOperation::from_span(span), derived::peer(span))),
+        );
+        let operations = senders.take(MAX_SENDERS).map(|(sender, _)| sender).collect();
         let oldest_start = sent.iter().map(|span| span.start).min();
         Ok(oldest_start.map(|oldest_start| Self {
             operations,
@@ -135,11 +132,8 @@ fn read_linking_consumers(
     let traces = sent.iter().map(|sent| sent.trace.to_string().into()).collect();
     let has_link = SpanFilter::Test(linked_trace, Predicate::Text(TextMatch::In(traces)));
     let after_sending = TimeRange::new(oldest.saturating_sub(MAX_CLOCK_SKEW), end);
-    reader.spans(
-        after_sending,
-        kind_filter(SpanKind::CONSUMER).and(has_link),
-        MAX_LOADED_SPANS,
-    )
+    let filter = kind_filter(SpanKind::CONSUMER).and(has_link);
+    reader.spans(after_sending, filter, RowOrder::Any, MAX_LOADED_SPANS)
 }
 
 /// Returns the spans that may have sent what `span` receives: its parent and the messages that it links to.
@@ -161,5 +155,5 @@ fn read_spans(
         return Ok(Vec::new());
     }
     let filter = id_filter(SpanField::TraceId, traces).and(id_filter(field, spans));
-    reader.spans(range, filter, MAX_LOADED_SPANS)
+    reader.spans(range, filter, RowOrder::Any, MAX_LOADED_SPANS)
 }

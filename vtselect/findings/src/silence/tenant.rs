@@ -2,7 +2,7 @@
 
 use super::period::{SilentPeriod, minutes_in};
 use crate::detector::AnomalyCandidate;
-use crate::reader::{AnalysisReader, count, group_number};
+use crate::reader::AnalysisReader;
 use crate::time_series::OperationSeries;
 use crate::time_steps::{NANOS_PER_MINUTE, TimeSteps};
 use crate::{AnomalySymptom, SpanOperation};
@@ -44,7 +44,8 @@ pub(super) fn find_silent_tenant(
     // The baseline precedes the last span, so that it does not shrink while the silence lasts.
     let baseline = TimeSteps::recent(TimeRange::new(example.start, example.start));
     let steps = TimeSteps::new(TimeRange::new(baseline.start(0), end), NANOS_PER_MINUTE);
-    let Some(period) = SilentPeriod::from_counts(steps, read_counts(reader, steps)?) else {
+    let counts = reader.count_per_step(steps.full_range(), SpanFilter::All, steps)?;
+    let Some(period) = SilentPeriod::from_counts(steps, counts) else {
         return Ok(None);
     };
     let minutes = minutes_in(period.range());
@@ -64,16 +65,4 @@ pub(super) fn find_silent_tenant(
     candidate.finding.baseline = rate;
     candidate.finding.example = Some(example);
     Ok(Some(candidate))
-}
-
-fn read_counts(reader: &AnalysisReader<'_>, steps: TimeSteps) -> Result<Vec<f64>, QueryError> {
-    let by = vec![steps.group_key()];
-    let groups = reader.aggregate(steps.full_range(), SpanFilter::All, by, vec![count(None)])?;
-    let mut counts = vec![0.0; steps.count()];
-    for group in 0..groups.len() {
-        if let Some(spans) = counts.get_mut(steps.index_of_key(groups.key(group).next())) {
-            *spans += group_number(&groups, 0, group);
-        }
-    }
-    Ok(counts)
 }

@@ -5,16 +5,15 @@ use super::analysis::AnalyzedTrace;
 use super::causes::{self, TraceBaseline, TraceCause};
 use super::outline::clamp_nanos;
 use super::queue_waits::{self, QueueWait};
-use super::read::{TraceReader, operation_filter};
-use crate::reader::{id_filter, strings_filter};
+use super::read::{TraceReader, operation_filter, similar_spans_filter};
+use crate::reader::{count, id_filter, median_duration, starts_in, strings_filter};
+use crate::statistics::upper_median;
 use common_model::span::Span;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::derived::{self, DerivedField};
 use common_plan::query::states::State;
-use common_plan::query::{
-    AggregateFunction, AggregateGroups, Column, FunctionKind, GroupKeyValue, Predicate, RowOrder, SpanField, SpanFilter,
-};
+use common_plan::query::{AggregateGroups, Column, GroupKeyValue, RowOrder, SpanField, SpanFilter};
 use futures::future::try_join_all;
 use hashbrown::HashMap;
 use std::cmp::Reverse;
@@ -44,7 +43,6 @@ const SAMPLED_PARENTS_PER_INTERVAL: usize = 100;
 const COMMON_CALL_COUNT_DIVISOR: usize = 25;
 
 const NAME: Column = Column::Field(SpanField::Name);
-pub(super) const DURATION: Column = Column::Field(SpanField::Duration);
 
 /// A trace evaluated against the baseline of the preceding hour.
 #[derive(Debug)]
@@ -149,7 +147,7 @@ impl TraceReader<'_> {
         duration: u64,
         origin: UnixNanos,
     ) -> Result<Option<DurationRank>, QueryError> {
-        let duration_between = |min, max| Some(SpanFilter::Test(DURATION, Predicate::Int { min, max }));
+        let duration_between = |min: i128, max: i128| Some(SpanFilter::between(SpanField::Duration, min, max));
         let faster = duration_between(i64::MIN.into(), i128::from(duration) - 1);
         let slower = duration_between(i128::from(duration) + 1, i128::from(u64::MAX) + 1);
         let functions = vec![count(None), median_duration(), count(faster), count(slower)];
@@ -230,12 +228,7 @@ impl TraceReader<'_> {
         let Some(parent) = outline.spans[call_group.members[0]].parent.index() else {
             return Ok(None);
         };
-        let kind = Predicate::Is(i64::from(outline.spans[parent].kind.0).into());
-        let mut filter = operation_filter(outline.service(parent), outline.name(parent));
-        // The client and server spans of a call within one service may have the same name.
-        if outline.spans[parent].kind.0 != 0 {
-            filter = filter.and(SpanFilter::Test(Column::Field(SpanField::Kind), kind));
-        }
+        let filter = similar_spans_filter(outline, parent);
         let mut parents = self.sample(filter, SAMPLED_PARENTS_PER_INTERVAL, before).await?;
         if parents.len() < MIN_BASELINE_CALLS {
             return Ok(None);
@@ -298,7 +291,7 @@ impl TraceReader<'_> {
             let waited: Vec<i64> = messages.iter().flatten().map(|message| message.waited).collect();
             let baseline = Some(waited)
                 .filter(|waited| waited.len() >= MIN_BASELINE_CALLS)
-                .and_then(upper_median);
+                .and_then(|waited| upper_median(waited, Ord::cmp));
             for wait in waits.iter_mut().filter(|wait| wait.consumer == consumer) {
                 wait.baseline = baseline;
             }
@@ -336,7 +329,7 @@ pub(super) fn usual_call_count(counts: Vec<u64>, calls: u64) -> Option<u64> {
     let is_similar = |count: &u64| causes::is_within_baseline(calls, *count);
     let similar: Vec<u64> = older.iter().copied().filter(is_similar).collect();
     let is_common = similar.len() >= older.len().div_ceil(COMMON_CALL_COUNT_DIVISOR).max(2);
-    upper_median(if is_common { similar } else { counts })
+    upper_median(if is_common { similar } else { counts }, Ord::cmp)
 }
 
 /// Matches at most about [`MAX_DERIVED_CALLS`] of the `calls` spans with this service and name in the hour before
@@ -350,13 +343,9 @@ fn sampled_calls_filter((service, name): (&Arc<str>, &Arc<str>), calls: u64, ori
     let sampled = interval.mul_f64(MAX_DERIVED_CALLS as f64 / calls as f64);
     let window = |number: u32| {
         let start = origin.saturating_sub(interval * number);
-        let starts = Predicate::Int {
-            min: start.0.into(),
-            max: start.saturating_add(sampled).0.into(),
-        };
-        SpanFilter::Test(Column::Field(SpanField::Start), starts)
+        TimeRange::new(start, start.saturating_add(sampled))
     };
-    filter.and(SpanFilter::any((1..=DERIVED_SAMPLE_INTERVALS).map(window).collect()))
+    filter.and(starts_in((1..=DERIVED_SAMPLE_INTERVALS).map(window)))
 }
 
 /// Returns the indexes of groups by their two strings.
@@ -384,22 +373,6 @@ fn longest_calls(trace: &AnalyzedTrace) -> Vec<usize> {
     calls
 }
 
-fn count(condition: Option<SpanFilter>) -> AggregateFunction {
-    AggregateFunction {
-        kind: FunctionKind::Count,
-        columns: Vec::new(),
-        condition,
-    }
-}
-
-pub(super) fn median_duration() -> AggregateFunction {
-    AggregateFunction {
-        kind: FunctionKind::Quantile { at: vec![0.5] },
-        columns: vec![DURATION],
-        condition: None,
-    }
-}
-
 /// Returns the result of a [`count`] or [`median_duration`] function for a group.
 pub(super) fn function_result(groups: &AggregateGroups, group: usize, function: usize) -> Option<u64> {
     match groups.group_states(group).get(function)? {
@@ -423,10 +396,4 @@ fn key_str(key: GroupKeyValue<'_>) -> &str {
         GroupKeyValue::Text(text) | GroupKeyValue::Formatted(text) => text,
         _ => "",
     }
-}
-
-/// Returns the median. For an even number of values, the upper of the two middle ones.
-pub(super) fn upper_median<T: Ord + Copy>(mut values: Vec<T>) -> Option<T> {
-    values.sort_unstable();
-    values.get(values.len() / 2).copied()
 }

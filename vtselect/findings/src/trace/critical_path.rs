@@ -75,17 +75,8 @@ impl CriticalPath {
 /// Returns the duration of each span minus the time covered by any of its children.
 pub(super) fn self_times(spans: &[OutlineSpan], tree: &OutlineTree) -> Vec<i64> {
     let self_time = |(index, span): (usize, &OutlineSpan)| {
-        let mut remaining = span.duration;
-        let mut covered_until = span.start;
-        for child in tree.children(index).iter().map(|child| &spans[*child]) {
-            let begin = child.start.max(covered_until);
-            let end = child.end().min(span.end());
-            if begin < end {
-                remaining -= end - begin;
-                covered_until = end;
-            }
-        }
-        remaining
+        let children = tree.children(index).iter().map(|child| &spans[*child]);
+        span.time_outside(children.map(|child| child.start..child.end()))
     };
     spans.iter().enumerate().map(self_time).collect()
 }

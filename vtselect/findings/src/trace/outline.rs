@@ -7,6 +7,7 @@ use common_model::span::parents::{ParentRef, break_cycles, resolve_tree};
 use common_model::span::{SpanKind, StatusCode};
 use common_model::time::UnixNanos;
 use common_plan::query::derived::Outcome;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Times are clamped to this value, 73 years, so that the sum or difference of two cannot overflow.
@@ -120,6 +121,18 @@ impl OutlineSpan {
 
     pub fn is_failed(&self) -> bool {
         self.outcome == Outcome::Failed
+    }
+
+    /// Returns the part of the duration that none of the `waits` covers. They must be sorted by their start.
+    pub(crate) fn time_outside(&self, waits: impl IntoIterator<Item = Range<i64>>) -> i64 {
+        let mut remaining = self.duration;
+        let mut covered_until = self.start;
+        for wait in waits {
+            let end = wait.end.min(self.end());
+            remaining -= (end - wait.start.max(covered_until)).max(0);
+            covered_until = covered_until.max(end);
+        }
+        remaining
     }
 
     /// Returns the codes of the service and the name.

@@ -11,8 +11,9 @@ use common_model::value::AttrValue;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::derived::{DerivedField, Outcome};
 use common_plan::query::{
-    AggregateFunction, AggregateGroups, AggregateQuery, Column, ColumnAccess as _, ColumnRows, GroupKey, QueryPlan,
-    QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowValues, RowsQuery, SpanField, SpanFilter,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, ColumnAccess as _, ColumnRows, GroupKey, Predicate,
+    QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowValues, RowsQuery, SpanField,
+    SpanFilter,
 };
 use common_plan::schedule::{maybe_yield, reserve_memory};
 use hashbrown::HashMap;
@@ -158,12 +159,7 @@ impl TraceReader<'_> {
             order,
             limit: Some(limit),
         });
-        let spans = |part| match part {
-            ResultRowBatch::Spans(spans) => spans,
-            ResultRowBatch::Columns(_) => Vec::new(),
-        };
-        let parts = self.rows(range, filter, query).await?;
-        Ok(parts.into_iter().flat_map(spans).collect())
+        Ok(ResultRowBatch::into_spans(self.rows(range, filter, query).await?))
     }
 
     pub(super) async fn groups(
@@ -210,6 +206,19 @@ fn all_rows(projection: RowProjection) -> RowsQuery {
 pub(super) fn operation_filter(service: &Arc<str>, name: &Arc<str>) -> SpanFilter {
     strings_filter(Column::service(), [service.clone()])
         .and(strings_filter(Column::Field(SpanField::Name), [name.clone()]))
+}
+
+/// Matches the spans with the operation and the kind of a span. The client and server spans of a call within one service
+/// may have the same name.
+pub(super) fn similar_spans_filter(outline: &TraceOutline, span: usize) -> SpanFilter {
+    let filter = operation_filter(outline.service(span), outline.name(span));
+    match i64::from(outline.spans[span].kind.0) {
+        0 => filter,
+        kind => filter.and(SpanFilter::Test(
+            Column::Field(SpanField::Kind),
+            Predicate::Is(kind.into()),
+        )),
+    }
 }
 
 /// Returns the query for the rows from which [`build_outlines`] builds the outlines of these traces.

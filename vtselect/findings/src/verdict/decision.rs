@@ -6,6 +6,7 @@
 
 use super::share::{ShareCounts, ShareEstimate};
 use crate::displacement::MOST_REQUESTS;
+use crate::statistics::weighted_quantile;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An operation is compared if the baseline has this many stored requests of it.
@@ -300,14 +301,5 @@ fn count_longer(cell: &RequestCell, limit: f64) -> f64 {
 }
 
 pub(super) fn quantile(cells: &[RequestCell], fraction: f64) -> f64 {
-    let mut durations: Vec<(f64, f64)> = cells.iter().flat_map(|cell| &cell.durations).copied().collect();
-    durations.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let mut remaining = fraction * durations.iter().map(|(_, requests)| requests).sum::<f64>();
-    for (nanos, requests) in durations {
-        remaining -= requests;
-        if remaining <= 0.0 {
-            return nanos;
-        }
-    }
-    0.0
+    weighted_quantile(cells.iter().flat_map(|cell| &cell.durations).copied(), fraction)
 }

@@ -3,6 +3,7 @@
 //! Requests are not independent: errors come in bursts, and latency drifts. The variance is therefore the larger of the
 //! binomial variance and the variance between time steps, so that one burst counts as about one observation.
 
+use crate::statistics::upper_median;
 use std::collections::BTreeMap;
 
 /// Good and bad requests that are added to each sample, as in the Agresti-Coull interval. Without them, a small sample
@@ -76,8 +77,9 @@ impl ShareCounts {
     /// Estimates the standard deviation of the steps' shares. A minority of steps has little effect on it.
     fn typical_step_deviation(&self) -> f64 {
         let shares = || self.steps.values().map(|(bad, all)| bad / all);
-        let typical = median(shares().collect());
-        DEVIATION_PER_MAD * median(shares().map(|share| (share - typical).abs()).collect())
+        let typical = upper_median(shares(), f64::total_cmp).unwrap_or_default();
+        let deviations = shares().map(|share| (share - typical).abs());
+        DEVIATION_PER_MAD * upper_median(deviations, f64::total_cmp).unwrap_or_default()
     }
 }
 
@@ -96,9 +98,4 @@ impl ShareEstimate {
         let standard_error = (self.variance + baseline.variance).sqrt();
         (self.adjusted - baseline.adjusted, standard_error)
     }
-}
-
-fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
-    values.get(values.len() / 2).copied().unwrap_or_default()
 }

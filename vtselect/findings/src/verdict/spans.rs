@@ -2,7 +2,7 @@
 
 use super::decision::{RequestCell, RequestSample};
 use crate::operation::kind_filter;
-use crate::reader::{AnalysisReader, count, failed, field_function, group_by, group_number};
+use crate::reader::{AnalysisReader, count, failed, group_by, group_number, median_duration};
 use crate::time_steps::TimeSteps;
 use crate::weights::WeightKeys;
 use common_model::span::SpanKind;
@@ -10,7 +10,7 @@ use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::derived::{DerivedField, Outcome};
 use common_plan::query::states::State;
-use common_plan::query::{FunctionKind, GroupKeyValue, SpanField, SpanFilter};
+use common_plan::query::{GroupKeyValue, SpanFilter};
 use common_plan::schedule::maybe_yield;
 use std::collections::BTreeMap;
 
@@ -38,9 +38,8 @@ impl VersionSpans<'_> {
         let steps = TimeSteps::new(self.period, seconds * NANOS_PER_SECOND);
         let mut by = vec![steps.group_key(), group_by(DerivedField::Operation.column())];
         by.extend(weight_keys.iter().flat_map(|weights| weights.keys.iter().cloned()));
-        let durations = field_function(FunctionKind::Quantile { at: vec![0.5] }, SpanField::Duration);
         let refused = count(Some(Outcome::Refused.filter()));
-        let functions = vec![count(None), count(Some(failed())), durations, refused];
+        let functions = vec![count(None), count(Some(failed())), median_duration(), refused];
         let groups = self.reader.aggregate(self.period, filter, by, functions)?;
 
         let mut sample = RequestSample::new();
@@ -86,12 +85,8 @@ impl VersionSpans<'_> {
 
     fn count_by(&self, field: DerivedField, filter: SpanFilter) -> Result<BTreeMap<String, f64>, QueryError> {
         let filter = self.filter.clone().and(filter);
-        let by = vec![group_by(field.column())];
-        let groups = self.reader.aggregate(self.period, filter, by, vec![count(None)])?;
-        let counts = (0..groups.len()).filter_map(|group| {
-            let value = groups.key(group).next()?.text().into_owned();
-            (!value.is_empty()).then(|| (value, group_number(&groups, 0, group)))
-        });
-        Ok(counts.collect())
+        let mut counts = self.reader.count_by(self.period, filter, field.column())?;
+        counts.remove("");
+        Ok(counts)
     }
 }

@@ -8,14 +8,16 @@ pub use steps::{ComparisonStep, StepStats};
 pub use values::DifferingValue;
 
 use super::analysis::AnalyzedTrace;
-use super::baseline::{DURATION, function_result, hour_before, median_duration, upper_median};
+use super::baseline::{function_result, hour_before};
 use super::outline::OutlineParent;
-use super::read::{TraceReader, operation_filter};
+use super::read::{TraceReader, similar_spans_filter};
+use crate::reader::median_duration;
+use crate::statistics::upper_median;
 use common_model::ids::TraceId;
 use common_model::span::Span;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
-use common_plan::query::{Column, Predicate, RowOrder, SpanField, SpanFilter};
+use common_plan::query::{Column, RowOrder, SpanField, SpanFilter};
 use std::sync::Arc;
 
 /// Maximum number of baseline traces, and the minimum that is read however large they are.
@@ -91,7 +93,7 @@ impl TraceReader<'_> {
             .iter()
             .enumerate()
             .map(|(index, trace)| (trace.duration(), index));
-        let Some((_, median_index)) = upper_median(durations.collect()) else {
+        let Some((_, median_index)) = upper_median(durations, Ord::cmp) else {
             return Ok(other.map_or(ComparisonOutcome::NoBaseline, ComparisonOutcome::NotStored));
         };
         let summaries = (
@@ -116,13 +118,8 @@ impl TraceReader<'_> {
     /// Returns traces of the same root operation from the preceding hour whose duration is close to the median.
     async fn baseline_traces(self, trace: &AnalyzedTrace) -> Result<Vec<TraceId>, QueryError> {
         let outline = &trace.outline;
-        let root = &trace.outline.spans[trace.root];
-        let mut filter = operation_filter(outline.service(trace.root), outline.name(trace.root));
-        if root.kind.0 != 0 {
-            let kind = Predicate::Is(i64::from(root.kind.0).into());
-            filter = filter.and(SpanFilter::Test(Column::Field(SpanField::Kind), kind));
-        }
-        if root.parent == OutlineParent::None {
+        let mut filter = similar_spans_filter(outline, trace.root);
+        if outline.spans[trace.root].parent == OutlineParent::None {
             filter = filter.and(SpanFilter::without_parent());
         }
         let range = hour_before(outline.origin);
@@ -155,16 +152,14 @@ impl TraceReader<'_> {
         median: u64,
         descending: bool,
     ) -> Result<Vec<(u64, TraceId)>, QueryError> {
-        let (min, max) = if descending {
+        let (min, max): (i128, i128) = if descending {
             (i64::MIN.into(), i128::from(median) - 1)
         } else {
             (median.into(), u64::MAX.into())
         };
-        let filter = filter
-            .clone()
-            .and(SpanFilter::Test(DURATION, Predicate::Int { min, max }));
+        let filter = filter.clone().and(SpanFilter::between(SpanField::Duration, min, max));
         let order = RowOrder::ByNumber {
-            column: DURATION,
+            column: Column::Field(SpanField::Duration),
             descending,
         };
         let spans = self.spans(range, filter, Some((MAX_BASELINE_TRACES, order))).await?;

@@ -1,8 +1,8 @@
 //! Merges several traces into one call tree. Children are matched by operation and kind under the same parent, and
 //! repeated calls are summed. If a consumer's parent is its producer, the queue wait becomes a separate step.
 
+use crate::statistics::upper_median;
 use crate::trace::analysis::AnalyzedTrace;
-use crate::trace::baseline::upper_median;
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::SpanKind;
 use common_plan::contract::QueryError;
@@ -184,11 +184,11 @@ pub(in crate::trace) fn merge(
 /// from the trace with the median time.
 fn median(sides: &[StepStats], trace_count: usize) -> StepStats {
     let all = || (0..trace_count).map(|trace_number| sides.get(trace_number).copied().unwrap_or_default());
-    let time = upper_median(all().map(|side| side.time).collect()).unwrap_or_default();
+    let time = upper_median(all().map(|side| side.time), Ord::cmp).unwrap_or_default();
     StepStats {
-        calls: upper_median(all().map(|side| side.calls).collect()).unwrap_or_default(),
+        calls: upper_median(all().map(|side| side.calls), Ord::cmp).unwrap_or_default(),
         time,
-        self_time: upper_median(all().map(|side| side.self_time).collect()).unwrap_or_default(),
+        self_time: upper_median(all().map(|side| side.self_time), Ord::cmp).unwrap_or_default(),
         ..sides.iter().find(|side| side.time == time).copied().unwrap_or_default()
     }
 }
