@@ -3,6 +3,7 @@
 //! unquoted NaN.
 
 use encoding_rs::{UTF_16BE, UTF_16LE};
+use std::borrow::Cow;
 
 /// Decodes JSON in UTF-16, or returns `None` if it is in another encoding. HTTP clients send no byte order mark, but
 /// JSON starts with an ASCII character (RFC 4627, section 3).
