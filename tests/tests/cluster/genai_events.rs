@@ -90,9 +90,7 @@ fn events_are_joined_on_all_replicas_including_one_that_was_down() {
     cluster.wait_in_sync();
     for node in &cluster.insert {
         // This message belongs to a span that is never sent.
-        cluster.wait("all nodes are known to run this release", || {
-            send_message(node, u8::MAX, "hello").0 == 200
-        });
+        assert_eq!(send_message(node, u8::MAX, "hello").0, 200);
     }
     send_halves(&cluster.insert[0], 0, "my parcel");
     assert_eq!(count(&cluster.select[0], "*"), TRACES / 2);
@@ -119,9 +117,7 @@ fn events_and_spans_are_joined_although_their_slots_move_in_between() {
         ..fast_rebalancing_layout().replication_factor(1)
     };
     let mut cluster = layout.clone().start();
-    cluster.wait("all nodes are known to run this release", || {
-        send_message(&cluster.insert[0], u8::MAX, "hello").0 == 200
-    });
+    assert_eq!(send_message(&cluster.insert[0], u8::MAX, "hello").0, 200);
     send_halves(&cluster.insert[0], 0, "my parcel");
     cluster.wait("the metric shows the waiting events", || {
         cluster.storage[0].metric("vt_genai_events_waiting_bytes") > Some(0.0)

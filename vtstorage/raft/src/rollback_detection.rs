@@ -317,8 +317,8 @@ async fn reject_duplicate_node(
     }
 }
 
-/// Fetches the Raft state from the node with the newest cluster state. Returns `None` if the other nodes run an earlier
-/// release, or are in another Raft group, which this node learns of once Raft starts.
+/// Fetches the Raft state from the node with the newest cluster state. Returns `None` if the other nodes are in another
+/// Raft group, which this node learns of once Raft starts.
 async fn fetch_raft_state(
     peers: &dyn PeerConnector,
     state: &ClusterState,

@@ -130,7 +130,7 @@ pub struct LeaseRequest {
 /// The current date according to a node's clock and according to its spans.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct NodeDates {
-    /// The current day according to the node's clock, or 0 if not reported.
+    /// The current day according to the node's clock.
     pub today: Date,
     /// The newest day that has spans on the node, or 0 if there are none.
     pub newest_day: Date,

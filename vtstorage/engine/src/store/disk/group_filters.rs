@@ -250,12 +250,6 @@ impl GroupFilterStore {
         if batch.is_empty() {
             return Ok(());
         }
-        let marker = keys::group_filter(keys::FILTER_MARKER_ID);
-        if filters.is_empty() {
-            batch.delete_cf(&index, marker);
-        } else {
-            batch.put_cf(&index, marker, []);
-        }
         self.rocks.write(batch)?;
         let changed = Arc::new(PartitionFilters::new(filters, false));
         self.partitions.lock().insert(day, changed);

@@ -150,7 +150,7 @@ pub(crate) fn parse_orphan(key: &[u8]) -> Option<(Date, BlockId)> {
 }
 
 /// Returns the key that exists while every header has a matching summary record. It has the form of an orphan marker,
-/// for a day that no timestamp reaches. So the releases that do not maintain summaries delete it when they start.
+/// for a day that no timestamp reaches.
 pub(crate) fn summaries_marker() -> [u8; 13] {
     orphan(Date(1_000_000), BlockId(0))
 }
@@ -425,9 +425,7 @@ pub(crate) fn parse_group_filter(key: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(key.strip_prefix(&[GROUP_FILTER])?.try_into().ok()?))
 }
 
-/// The id of an empty filter record that exists beside all others. Release 0.5 keys shards by the id of their filter.
-/// It deletes a record that it cannot read with the keys under its id, so after a rollback this one takes all shards
-/// along.
+/// The id of an empty filter record that releases 0.6.0 and 0.7.0 stored beside all others, and the prefix of all shards.
 pub(crate) const FILTER_MARKER_ID: u64 = 0;
 
 /// The shards that a token needs are adjacent for all filters of one size, so that one read finds them.

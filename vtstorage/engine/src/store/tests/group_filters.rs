@@ -32,7 +32,7 @@ async fn replacing_blocks_deletes_their_filters() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open_covered(dir.path()).await;
     let before = filter_entries(&engine);
-    assert_eq!(before.len(), 5, "two records with one shard each, and the marker");
+    assert_eq!(before.len(), 4, "two records with one shard each");
     engine.inner.filter_builder.stop();
     engine.force_merge().await.unwrap();
     assert!(filter_entries(&engine).is_empty());
