@@ -1,4 +1,5 @@
-//! Parses a JSON Web Token (RFC 7519). The result is not verified yet.
+//! Parses a JSON Web Token (RFC 7519). The result is not verified yet. The parser of `jsonwebtoken` would reject the
+//! tokens of AWS load balancers.
 
 use super::claims::JwtClaims;
 use super::error::ProviderError;
@@ -30,7 +31,8 @@ pub(super) struct ParsedJwt<'t> {
     pub(super) claims: JwtClaims,
     /// The encoded header and payload, exactly as received.
     pub(super) signing_input: &'t [u8],
-    pub(super) signature: Vec<u8>,
+    /// In Base64, without padding.
+    pub(super) signature: &'t str,
 }
 
 /// The token header. Embedded keys and key URLs (`jwk`, `jku`, `x5u`) are ignored, because anyone could have created
@@ -68,7 +70,7 @@ impl<'t> ParsedJwt<'t> {
             header,
             claims: JwtClaims::new(claims),
             signing_input: signed.as_bytes(),
-            signature: BASE64.decode(signature).ok()?,
+            signature: signature.trim_end_matches('='),
         })
     }
 

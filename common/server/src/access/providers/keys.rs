@@ -4,7 +4,8 @@
 use super::error::{ProviderDataError, ProviderError};
 use super::jwt::{BASE64, ParsedJwt};
 use base64::Engine as _;
-use ring::signature::{self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
+use jsonwebtoken::Algorithm::{self, ES256, ES384, EdDSA, PS256, PS384, PS512, RS256, RS384, RS512};
+use jsonwebtoken::{DecodingKey, crypto};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio_rustls::rustls::pki_types::SubjectPublicKeyInfoDer;
@@ -16,33 +17,15 @@ const MAX_KEYS: usize = 100;
 const P256_PREFIX: &[u8] =
     b"\x30\x59\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\x03\x42\x00";
 
-/// The signature algorithm of a token.
-#[derive(Clone, Copy)]
-pub(super) enum SignatureAlgorithm {
-    Rsa(&'static RsaParameters),
-    /// An elliptic curve algorithm, with the name of its curve.
-    Curve(&'static str, &'static dyn VerificationAlgorithm),
-}
-
-impl SignatureAlgorithm {
-    pub(super) fn from_token(token: &ParsedJwt<'_>) -> Result<Self, ProviderError> {
-        Ok(match token.header.alg.as_str() {
-            "RS256" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA256),
-            "RS384" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA384),
-            "RS512" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA512),
-            "PS256" => Self::Rsa(&signature::RSA_PSS_2048_8192_SHA256),
-            "PS384" => Self::Rsa(&signature::RSA_PSS_2048_8192_SHA384),
-            "PS512" => Self::Rsa(&signature::RSA_PSS_2048_8192_SHA512),
-            "ES256" => Self::Curve("P-256", &signature::ECDSA_P256_SHA256_FIXED),
-            "ES384" => Self::Curve("P-384", &signature::ECDSA_P384_SHA384_FIXED),
-            "EdDSA" | "Ed25519" => Self::Curve("Ed25519", &signature::ED25519),
-            other => {
-                return Err(ProviderError::rejected_with(
-                    "the token's algorithm is not accepted",
-                    other,
-                ));
-            }
-        })
+/// Returns the algorithm with this name, if it is accepted.
+pub(super) fn parse_algorithm(name: &str) -> Result<Algorithm, ProviderError> {
+    match name.parse() {
+        _ if name == "Ed25519" => Ok(EdDSA),
+        Ok(Algorithm::HS256 | Algorithm::HS384 | Algorithm::HS512) | Err(_) => Err(ProviderError::rejected_with(
+            "the token's algorithm is not accepted",
+            name,
+        )),
+        Ok(algorithm) => Ok(algorithm),
     }
 }
 
@@ -59,14 +42,9 @@ pub(super) struct JwkSet(Vec<JsonWebKey>);
 
 struct JsonWebKey {
     id: Option<String>,
-    /// The only algorithm that the key may be used with, if it specifies one.
-    algorithm: Option<String>,
-    material: KeyMaterial,
-}
-
-enum KeyMaterial {
-    Rsa(RsaPublicKeyComponents<Vec<u8>>),
-    Point { curve: String, bytes: Vec<u8> },
+    /// The algorithms that the key may be used with. The library does not check that they fit its type.
+    algorithms: Vec<Algorithm>,
+    key: DecodingKey,
 }
 
 impl JwkSet {
@@ -91,15 +69,12 @@ impl JwkSet {
         let point = der.strip_prefix(P256_PREFIX).ok_or(ProviderDataError::NotP256)?;
         Ok(Self(vec![JsonWebKey {
             id: Some(id.to_owned()),
-            algorithm: None,
-            material: KeyMaterial::Point {
-                curve: "P-256".to_owned(),
-                bytes: point.to_vec(),
-            },
+            algorithms: vec![ES256],
+            key: DecodingKey::from_ec_der(point),
         }]))
     }
 
-    pub(super) fn verify(&self, token: &ParsedJwt<'_>, algorithm: SignatureAlgorithm) -> SignatureCheck {
+    pub(super) fn verify(&self, token: &ParsedJwt<'_>, algorithm: Algorithm) -> SignatureCheck {
         let key_id = token.header.kid.as_ref();
         let has_key_id = |key: &JsonWebKey| key_id.is_some() && key.id.as_ref() == key_id;
         let mut candidates = self
@@ -121,50 +96,30 @@ impl JsonWebKey {
         let text = |name: &str| jwk.get(name)?.as_str();
         let bytes = |name: &str| BASE64.decode(text(name)?).ok();
         // Some providers prepend a zero byte to a number, as Java does for the sign.
-        let number = |name| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect());
+        let number = |name| Some(Vec::from_iter(bytes(name)?.into_iter().skip_while(|byte| *byte == 0)));
         if text("use").is_some_and(|purpose| purpose != "sig") {
             return None;
         }
-        let material = match text("kty")? {
-            "RSA" => KeyMaterial::Rsa(RsaPublicKeyComponents {
-                n: number("n")?,
-                e: number("e")?,
-            }),
-            "EC" => KeyMaterial::Point {
-                curve: text("crv")?.to_owned(),
-                bytes: [vec![4], bytes("x")?, bytes("y")?].concat(),
-            },
-            "OKP" => KeyMaterial::Point {
-                curve: text("crv")?.to_owned(),
-                bytes: bytes("x")?,
-            },
+        let point = || Some(DecodingKey::from_ec_der(&[vec![4], bytes("x")?, bytes("y")?].concat()));
+        let (key, mut algorithms) = match (text("kty")?, text("crv")) {
+            ("RSA", _) => (
+                DecodingKey::from_rsa_raw_components(&number("n")?, &number("e")?),
+                vec![RS256, RS384, RS512, PS256, PS384, PS512],
+            ),
+            ("EC", Some("P-256")) => (point()?, vec![ES256]),
+            ("EC", Some("P-384")) => (point()?, vec![ES384]),
+            ("OKP", Some("Ed25519")) => (DecodingKey::from_ed_der(&bytes("x")?), vec![EdDSA]),
             _ => return None,
         };
-        Some(Self {
-            id: text("kid").map(str::to_owned),
-            algorithm: text("alg").map(str::to_owned),
-            material,
-        })
+        if let Some(name) = text("alg") {
+            algorithms.retain(|algorithm| parse_algorithm(name).is_ok_and(|allowed| allowed == *algorithm));
+        }
+        let id = text("kid").map(str::to_owned);
+        Some(Self { id, algorithms, key })
     }
 
-    fn has_signed(&self, token: &ParsedJwt<'_>, algorithm: SignatureAlgorithm) -> bool {
-        if self
-            .algorithm
-            .as_ref()
-            .is_some_and(|allowed| *allowed != token.header.alg)
-        {
-            return false;
-        }
-        let message = token.signing_input;
-        let signature = &token.signature;
-        match (&self.material, algorithm) {
-            (KeyMaterial::Rsa(key), SignatureAlgorithm::Rsa(padding)) => {
-                key.verify(padding, message, signature).is_ok()
-            }
-            (KeyMaterial::Point { curve, bytes }, SignatureAlgorithm::Curve(name, check)) if curve == name => {
-                UnparsedPublicKey::new(check, bytes).verify(message, signature).is_ok()
-            }
-            _ => false,
-        }
+    fn has_signed(&self, token: &ParsedJwt<'_>, algorithm: Algorithm) -> bool {
+        self.algorithms.contains(&algorithm)
+            && crypto::verify(token.signature, token.signing_input, &self.key, algorithm).unwrap_or(false)
     }
 }

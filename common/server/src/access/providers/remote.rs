@@ -6,7 +6,7 @@ use super::client::{ProviderClient, TrustSettings, read_file};
 use super::discovery::{self, OidcEndpoints};
 use super::error::{ProviderDataError, ProviderError};
 use super::jwt::ParsedJwt;
-use super::keys::{JwkSet, SignatureAlgorithm, SignatureCheck};
+use super::keys::{JwkSet, SignatureCheck, parse_algorithm};
 use super::rotation::{RotatingKeys, TokenSource};
 use crate::access::UsersFileError;
 use common_base::reload::HotReloaded;
@@ -94,7 +94,7 @@ impl RemoteProvider {
         token: &ParsedJwt<'_>,
         source: TokenSource,
     ) -> Result<(), ProviderError> {
-        let algorithm = SignatureAlgorithm::from_token(token)?;
+        let algorithm = parse_algorithm(&token.header.alg)?;
         let verdict = match &self.keys {
             ProviderKeys::File(keys) => keys.load().verify(token, algorithm),
             ProviderKeys::Balancer(keys) => match keys.get(token.header.kid.as_deref().unwrap_or_default()).await? {

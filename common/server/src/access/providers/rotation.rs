@@ -4,8 +4,9 @@
 use super::cache::{RefreshThrottle, RefreshingCache};
 use super::error::ProviderError;
 use super::jwt::{MAX_CLOCK_SKEW_SECS, ParsedJwt};
-use super::keys::{JwkSet, SignatureAlgorithm, SignatureCheck};
+use super::keys::{JwkSet, SignatureCheck};
 use crate::access::sessions::now;
+use jsonwebtoken::Algorithm;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -41,7 +42,7 @@ impl RotatingKeys {
     pub(super) async fn verify(
         &self,
         token: &ParsedJwt<'_>,
-        algorithm: SignatureAlgorithm,
+        algorithm: Algorithm,
         source: TokenSource,
     ) -> Result<SignatureCheck, ProviderError> {
         let requested_at = Instant::now();

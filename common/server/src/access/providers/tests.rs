@@ -246,6 +246,27 @@ async fn only_signatures_by_provider_keys_are_accepted() {
     }
 }
 
+#[test]
+fn a_key_is_used_only_with_the_algorithms_of_its_type_and_its_alg() {
+    let key = new_key();
+    let token = signed(&key, &json!({"alg": "ES256", "kid": "k"}), &json!({}));
+    let token = super::jwt::ParsedJwt::parse(token.as_bytes()).unwrap();
+    let is_valid = |jwk: &Value, name: &str| {
+        let keys = super::keys::JwkSet::parse(&json!({"keys": [jwk]}).to_string()).unwrap();
+        keys.verify(&token, name.parse().unwrap()) == super::keys::SignatureCheck::Valid
+    };
+    let mut curve = jwk(&key, "k");
+    assert!(is_valid(&curve, "ES256"));
+    curve["alg"] = json!("ES384");
+    let rsa = json!({"kty": "RSA", "n": "AQAB", "e": "AQAB"});
+    let short = json!({"kty": "OKP", "crv": "Ed25519", "x": "AQAB"});
+    for jwk in [curve, rsa, short] {
+        for name in ["ES256", "ES384", "EdDSA", "RS256", "HS256"] {
+            assert!(!is_valid(&jwk, name), "{name} with {jwk}");
+        }
+    }
+}
+
 #[tokio::test]
 async fn grants_do_not_add_up_across_tenants() {
     let grants = [("w", "insert", "1:0"), ("r", "select", "2:*"), ("e", "erase", "3:0")];

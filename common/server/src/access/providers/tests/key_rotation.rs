@@ -3,7 +3,7 @@
 use super::{claims, jwk, new_key, signed};
 use crate::access::providers::error::ProviderError;
 use crate::access::providers::jwt::ParsedJwt;
-use crate::access::providers::keys::{JwkSet, SignatureAlgorithm, SignatureCheck};
+use crate::access::providers::keys::{JwkSet, SignatureCheck, parse_algorithm};
 use crate::access::providers::rotation::{RotatingKeys, TokenSource};
 use crate::access::sessions::now;
 use parking_lot::Mutex;
@@ -37,7 +37,7 @@ async fn verify(
         &claims(&json!({"iat": issued_at})),
     );
     let token = ParsedJwt::parse(token.as_bytes()).unwrap();
-    let algorithm = SignatureAlgorithm::from_token(&token).unwrap();
+    let algorithm = parse_algorithm(&token.header.alg).unwrap();
     keys.verify(&token, algorithm, TokenSource::Client).await
 }
 
