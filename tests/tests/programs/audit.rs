@@ -125,7 +125,7 @@ fn logins_and_rejections_are_logged_once_without_secrets() {
     assert_eq!(log.read_new_lines(), [Value::Null; 0]);
     for credentials in [
         ("Authorization", "Bearer secret-guess"),
-        ("Cookie", "vt_session=YW5u.1.YQ"),
+        ("Cookie", "vt_session=YW5u.1.YQ.YQ"),
     ] {
         assert_eq!(server.with_headers(&[web_ui, credentials]).get(services).0, 401);
         log.expect_one("refused", "failure", None);

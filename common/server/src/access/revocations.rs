@@ -190,7 +190,7 @@ mod tests {
         let [node, other_node] = [(); 2].map(|()| Arc::new(RevocationTracker::default()));
         node.share(store.clone());
         other_node.share(store.clone());
-        let headers = HeaderMap::from_iter([(COOKIE, "vt_session=YW5u.9.c2ln".parse().unwrap())]);
+        let headers = HeaderMap::from_iter([(COOKIE, "vt_session=YW5u.9.c2ln.YQ".parse().unwrap())]);
         let cookie = parse_cookie(&headers).unwrap();
         let auth_source = AuthSource::File {
             password: None,

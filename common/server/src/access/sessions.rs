@@ -214,8 +214,7 @@ fn format_cookie(name: &str, value: &str, ttl: Duration, tls: bool) -> String {
     )
 }
 
-/// Returns the bytes to sign. They include the password hash, so that a password change ends the session. The
-/// cookies of earlier releases have an empty nonce.
+/// Returns the bytes to sign. They include the password hash, so that a password change ends the session.
 fn signing_input(user: &AuthUser, expires_at: u64, nonce: &[u8]) -> Vec<u8> {
     let password = user.password().unwrap_or_default();
     let head = format!("session 1 {expires_at} {} {}{password}", user.name.len(), user.name);
@@ -232,7 +231,7 @@ pub(super) fn parse_cookie(headers: &HeaderMap) -> Option<SessionCookie> {
         name: String::from_utf8(name).ok()?,
         expires_at: parts.next()?.parse().ok()?,
         signature: BASE64.decode(parts.next()?).ok()?,
-        content: BASE64.decode(parts.next().unwrap_or_default()).ok()?,
+        content: BASE64.decode(parts.next()?).ok()?,
     })
 }
 
@@ -289,15 +288,6 @@ mod tests {
         assert!(!with_key(b"other").is_valid(&session, &ann));
         assert!(!signer.is_valid(&session, &user("Ann: ü", "another hash")));
         assert!(!signer.is_valid(&session, &user("Bob", "hash")));
-    }
-
-    #[test]
-    fn cookie_of_an_earlier_release_is_valid() {
-        let expires_at = now() + 60;
-        let signed = format!("session 1 {expires_at} 3 annhash");
-        let signature = BASE64.encode(sign(&Key::new(HMAC_SHA256, b"key"), signed.as_bytes()));
-        let session = sent_back(&format!("vt_session=YW5u.{expires_at}.{signature}")).unwrap();
-        assert!(with_key(b"key").is_valid(&session, &user("ann", "hash")));
     }
 
     #[test]

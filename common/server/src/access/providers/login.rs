@@ -180,9 +180,7 @@ impl SsoLogin<'_> {
     pub(in crate::access) fn session(&self, sessions: &SessionSigner, cookie: &SessionCookie) -> Option<SignedSession> {
         let provider = self.provider;
         let identity = ticket::decode(&cookie.name, sessions.ticket_content(cookie, &self.session_binding())?)?;
-        // The cookie of an earlier release has no subject, so it could belong to any denied user.
-        let may_be_denied = identity.subject.is_none() && !provider.denied_users.is_empty();
-        if may_be_denied || provider.is_denied(&identity.name, identity.subject.as_deref()) {
+        if provider.is_denied(&identity.name, identity.subject.as_deref()) {
             return None;
         }
         let mut groups = vec![self.session_group(), SessionGroup::Provider(&provider.name).id()];

@@ -1,5 +1,5 @@
 //! The encoding of an SSO identity in a session cookie: a byte of flags, a nonce, the length and bytes of the subject,
-//! and the claim hashes. The cookies of earlier releases have only the flags and the hashes.
+//! and the claim hashes.
 
 use super::error::ProviderError;
 use super::provider::SsoIdentity;
@@ -7,6 +7,7 @@ use super::rules::ClaimHash;
 use crate::access::sessions::{SessionNonce, new_nonce};
 
 const GROUPS_TRUNCATED: u8 = 1;
+/// Always set. A ticket without it has another layout, and is rejected.
 const HAS_SUBJECT: u8 = 2;
 /// With more content, the cookie could exceed the 4 KiB that browsers store.
 const MAX_CLAIM_HASHES: usize = 280;
@@ -30,18 +31,13 @@ pub(super) fn encode(identity: &SsoIdentity) -> Result<Vec<u8>, ProviderError> {
 }
 
 pub(super) fn decode(name: &str, content: &[u8]) -> Option<SsoIdentity> {
-    let (flags, mut rest) = content.split_first()?;
-    let mut subject = None;
-    if flags & HAS_SUBJECT != 0 {
-        let (subject_len, tail) = rest.get(size_of::<SessionNonce>()..)?.split_first()?;
-        let (bytes, tail) = tail.split_at_checked(usize::from(*subject_len))?;
-        subject = Some(std::str::from_utf8(bytes).ok()?.into());
-        rest = tail;
-    }
+    let (flags, rest) = content.split_first().filter(|(flags, _)| *flags & HAS_SUBJECT != 0)?;
+    let (subject_len, rest) = rest.get(size_of::<SessionNonce>()..)?.split_first()?;
+    let (subject, rest) = rest.split_at_checked(usize::from(*subject_len))?;
     let (hashes, _): (&[ClaimHash], _) = rest.as_chunks();
     Some(SsoIdentity {
         name: name.into(),
-        subject,
+        subject: Some(std::str::from_utf8(subject).ok()?.into()),
         claim_hashes: hashes.iter().copied().collect(),
         groups_truncated: flags & GROUPS_TRUNCATED != 0,
     })
@@ -52,12 +48,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tickets_of_this_and_earlier_releases_are_decoded() {
-        let mut identity = decode("p:ann", b"\x01hash-onehash-two").unwrap();
-        assert!(identity.groups_truncated && identity.subject.is_none());
-        assert_eq!(identity.claim_hashes, [*b"hash-one", *b"hash-two"].into());
+    fn only_tickets_with_a_subject_are_decoded() {
+        assert!(decode("p:ann", b"\x01nonce-12\x00hash-one").is_none());
 
-        identity.subject = Some("u-1".into());
+        let identity = SsoIdentity {
+            name: "p:ann".into(),
+            subject: Some("u-1".into()),
+            claim_hashes: [*b"hash-one", *b"hash-two"].into(),
+            groups_truncated: true,
+        };
         let decoded = decode("p:ann", &encode(&identity).unwrap()).unwrap();
         assert!(decoded.groups_truncated);
         assert_eq!(decoded.subject, identity.subject);
