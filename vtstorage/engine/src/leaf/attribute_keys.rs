@@ -72,9 +72,7 @@ pub(super) fn list_column_names(query: &Arc<LeafQuery>) -> Result<BTreeMap<Colum
         .collect();
     let shared = found.clone();
     scan::for_each(query, filtered, move |query, reader| {
-        let matching = query
-            .filter
-            .select(reader.source(), query.tenant(), &[query.start_time_bound()])?;
+        let matching = query.matching_rows(reader.source())?;
         if let Some(matching) = matching.filter(|rows| !rows.is_empty()) {
             reader.record_scanned(query);
             let mut keys = AttributeKeySet::default();
@@ -108,12 +106,10 @@ fn keys_of_blocks(
     let all = Arc::new(Mutex::new(AttributeKeySet::default()));
     let shared_query = query.clone();
     let shared_keys = all.clone();
-    fanout::for_each(&query.pool, query.pool.threads(), groups.len(), move |index| {
-        if let Some(group) = groups.get(index) {
-            let keys = keys_of_group(&shared_query, group, listing)?;
-            shared_keys.lock().union(&keys);
-        }
-        Ok(ControlFlow::Continue(()))
+    fanout::map_in_parallel(query, groups, move |group| {
+        let keys = keys_of_group(&shared_query, &group, listing)?;
+        shared_keys.lock().union(&keys);
+        Ok(())
     })?;
     Ok(std::mem::take(&mut *all.lock()))
 }

@@ -74,10 +74,7 @@ fn matching_traces(query: &Arc<LeafQuery>, limit: usize) -> Result<Vec<TraceId>,
     let shared_found = found.clone();
     let memory = query.context.scoped();
     scan::for_each(query, scan::candidate_sources(query)?, move |query, reader| {
-        let Some(matching) = query
-            .filter
-            .select(reader.source(), query.tenant(), &[query.start_time_bound()])?
-        else {
+        let Some(matching) = query.matching_rows(reader.source())? else {
             return Ok(ControlFlow::Continue(()));
         };
         let traces = reader.source().trace_runs(query.tenant(), &matching)?;

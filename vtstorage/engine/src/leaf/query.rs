@@ -275,6 +275,11 @@ impl LeafQuery {
         }
     }
 
+    /// Returns the rows of a source that match the plan, or `None` if its statistics rule it out.
+    pub(super) fn matching_rows(&self, source: &mut dyn RowSource) -> Result<Option<RowSet>, StorageError> {
+        self.filter.select(source, self.tenant(), &[self.start_time_bound()])
+    }
+
     /// Returns the batches of the plan's tenant that have not been flushed to blocks yet.
     pub(super) fn heads(&self) -> impl Iterator<Item = &HeadBatch> {
         self.view

@@ -102,9 +102,7 @@ impl RowResultProducer {
             return Ok(ControlFlow::Continue(()));
         }
         source.read(query, |reader| {
-            let found = query
-                .filter
-                .select(reader.source(), query.tenant(), &[query.start_time_bound()])?;
+            let found = query.matching_rows(reader.source())?;
             let Some(matching) = found else { return Ok(()) };
             query.record_rows_scanned(reader.source());
             source.record_block_scanned(query);
@@ -125,23 +123,17 @@ impl RowResultProducer {
     /// Sends the given rows, each a pair of source index and row number.
     fn send_top_rows(self, mut top_rows: Vec<(u32, u32)>) -> Result<(), StorageError> {
         top_rows.sort_unstable();
-        let mut rows_by_source: Vec<(usize, Vec<u32>)> = Vec::new();
+        let mut rows_by_source: Vec<(ScanSource, Vec<u32>)> = Vec::new();
         for rows in top_rows.chunk_by(|a, b| a.0 == b.0) {
-            if let Some((source, _)) = rows.first() {
-                rows_by_source.push((*source as usize, rows.iter().map(|(_, row)| *row).collect()));
+            if let Some(source) = rows.first().and_then(|(source, _)| self.sources.get(*source as usize)) {
+                rows_by_source.push((source.clone(), rows.iter().map(|(_, row)| *row).collect()));
             }
         }
         let query = self.query.clone();
-        let count = rows_by_source.len();
-        fanout::for_each(&query.pool, query.pool.threads(), count, move |index| {
-            let Some((source, rows)) = rows_by_source.get(index) else {
-                return Ok(ControlFlow::Break(()));
-            };
-            if let Some(source) = self.sources.get(*source) {
-                source.read(&self.query, |reader| self.send(reader, rows))?;
-            }
-            Ok(ControlFlow::Continue(()))
-        })
+        fanout::map_in_parallel(&query, rows_by_source, move |(source, rows)| {
+            source.read(&self.query, |reader| self.send(reader, &rows))
+        })?;
+        Ok(())
     }
 
     /// Sends rows of one source, split into result parts.

@@ -17,9 +17,8 @@ use common_model::otlp::ResourceCache;
 use common_model::span::{Span, Trace};
 use common_plan::schedule::maybe_yield;
 use hashbrown::HashMap;
-use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::ops::{ControlFlow, Range};
+use std::ops::Range;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::batch::{SpanBatch, SpanReader};
@@ -129,17 +128,12 @@ fn send_parts(
     sender: Arc<LeafResultSender>,
 ) -> Result<(), StorageError> {
     let shared = query.clone();
-    fanout::for_each(
-        &query.pool,
-        query.pool.threads(),
-        encoder.part_count(),
-        move |encoded| {
-            let encoded = encoder.encode_part(encoded, shared.take_stats())?;
-            shared.context.reserve(encoded.len(), "reading traces")?;
-            sender.send_encoded(encoded)?;
-            Ok(ControlFlow::Continue(()))
-        },
-    )
+    fanout::map_in_parallel(query, (0..encoder.part_count()).collect(), move |part| {
+        let encoded = encoder.encode_part(part, shared.take_stats())?;
+        shared.context.reserve(encoded.len(), "reading traces")?;
+        Ok(sender.send_encoded(encoded)?)
+    })?;
+    Ok(())
 }
 
 fn join_fragments(ids: &[TraceId], fragments: TraceFragments) -> Vec<Trace> {
@@ -280,39 +274,29 @@ fn split_across_threads(blocks: Vec<BlockFetch>, threads: usize) -> Vec<BlockFet
     tasks
 }
 
-/// Shared state of the threads that read traces from blocks.
-struct BlockTraceFetcher<T> {
-    query: Arc<LeafQuery>,
-    blocks: Vec<BlockFetch>,
-    /// The size of a `T` as a multiple of the size of the batch it is converted from.
-    size_factor: usize,
-    guard: Arc<TraceSizeGuard>,
-    /// The converted batches, and the bytes reserved for them.
-    results: Mutex<(Vec<T>, usize)>,
-}
-
 /// A range of consecutive rows, and the index of their trace in the request.
 type TraceRowRange = (Range<u32>, usize);
 
-impl<T: Default> BlockTraceFetcher<T> {
-    /// Reads all requested traces of one block.
-    fn read_block(
-        &self,
-        index: usize,
-        convert: impl FnOnce(SpanBatch, Vec<TraceRowRange>) -> Result<T, StorageError>,
-    ) -> Result<ControlFlow<()>, StorageError> {
-        let Some((block, requested)) = self.blocks.get(index) else {
-            return Ok(ControlFlow::Break(()));
-        };
-        let query = &self.query;
-        let (converted, bytes) = query.read_unrestricted_block(block, |rows| {
+/// Reads the traces' rows from each block as a batch and applies `convert` to it. Returns the results and the bytes
+/// reserved for them.
+fn read_from_blocks<T: Default + Send + 'static>(
+    query: &Arc<LeafQuery>,
+    blocks: Vec<BlockFetch>,
+    size_factor: usize,
+    guard: &Arc<TraceSizeGuard>,
+    convert: impl Fn(SpanBatch, Vec<TraceRowRange>) -> Result<T, StorageError> + Send + Sync + 'static,
+) -> Result<(Vec<T>, usize), StorageError> {
+    let shared = (query.clone(), guard.clone());
+    let read = fanout::map_in_parallel(query, blocks, move |(block, requested): BlockFetch| {
+        let (query, guard) = &shared;
+        query.read_unrestricted_block(&block, |rows| {
             let mut ranges: Vec<TraceRowRange> = Vec::with_capacity(requested.len());
-            for (trace_index, id) in requested {
+            for (trace_index, id) in &requested {
                 let mut found = rows.trace_rows(query.tenant(), *id)?;
                 if let Some(current) = rows.visible_rows() {
                     found.retain(|row| current.contains(*row));
                 }
-                if !self.guard.admit_spans(*trace_index, found.len()) {
+                if !guard.admit_spans(*trace_index, found.len()) {
                     continue;
                 }
                 let runs = found.chunk_by(|row, next| row + 1 == *next);
@@ -325,43 +309,17 @@ impl<T: Default> BlockTraceFetcher<T> {
             let row_ranges: Vec<Range<u32>> = ranges.iter().map(|(range, _)| range.clone()).collect();
             let batch = rows.read_rows(&row_ranges)?;
             let shares = ranges.iter().map(|(range, trace_index)| (*trace_index, range.len()));
-            if !self.guard.admit_batch(batch.memory_bytes(), self.size_factor, shares) {
+            if !guard.admit_batch(batch.memory_bytes(), size_factor, shares) {
                 return Ok((T::default(), 0));
             }
-            let bytes = batch.memory_bytes() * self.size_factor;
+            let bytes = batch.memory_bytes() * size_factor;
             query.context.reserve(bytes, "reading traces")?;
             query.record_block_scanned();
             Ok((convert(batch, ranges)?, bytes))
-        })?;
-        let mut results = self.results.lock();
-        results.0.push(converted);
-        results.1 += bytes;
-        Ok(ControlFlow::Continue(()))
-    }
-}
-
-/// Reads the traces' rows from each block as a batch and applies `convert` to it. Returns the results and the bytes
-/// reserved for them.
-fn read_from_blocks<T: Default + Send + 'static>(
-    query: &Arc<LeafQuery>,
-    blocks: Vec<BlockFetch>,
-    size_factor: usize,
-    guard: &Arc<TraceSizeGuard>,
-    convert: impl Fn(SpanBatch, Vec<TraceRowRange>) -> Result<T, StorageError> + Send + Sync + 'static,
-) -> Result<(Vec<T>, usize), StorageError> {
-    let fetcher = Arc::new(BlockTraceFetcher {
-        query: query.clone(),
-        blocks,
-        size_factor,
-        guard: guard.clone(),
-        results: Mutex::default(),
-    });
-    let shared = fetcher.clone();
-    fanout::for_each(&query.pool, query.pool.threads(), fetcher.blocks.len(), move |index| {
-        shared.read_block(index, &convert)
+        })
     })?;
-    let read = std::mem::take(&mut *fetcher.results.lock());
-    Ok(read)
+    let (converted, bytes): (Vec<T>, Vec<usize>) = read.into_iter().unzip();
+    Ok((converted, bytes.into_iter().sum()))
 }
 
 /// Decodes the spans of a batch that was read from `ranges`, grouped by trace.

@@ -125,10 +125,7 @@ fn count_sources<C: FieldCounter>(
     let prepared = prepared.clone();
     let counters = idle.clone();
     scan::for_each(query, scan::candidate_sources(query)?, move |query, reader| {
-        let Some(matching) = query
-            .filter
-            .select(reader.source(), query.tenant(), &[query.start_time_bound()])?
-        else {
+        let Some(matching) = query.matching_rows(reader.source())? else {
             return Ok(ControlFlow::Continue(()));
         };
         reader.record_scanned(query);

@@ -133,9 +133,7 @@ impl LoadedFragments {
                 continue;
             }
             let mut matching = if is_target {
-                query
-                    .filter
-                    .select(&mut rows, query.tenant(), &[query.start_time_bound()])?
+                query.matching_rows(&mut rows)?
             } else {
                 None
             };

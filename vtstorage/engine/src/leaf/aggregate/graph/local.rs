@@ -22,7 +22,7 @@ pub(super) fn matching_rows(
     rows: &mut BlockRows<'_>,
 ) -> Result<Option<RowSet>, StorageError> {
     let query = &graph.query;
-    let mut matching = query.filter.select(rows, query.tenant(), &[query.start_time_bound()])?;
+    let mut matching = query.matching_rows(rows)?;
     if let Some(matching) = &mut matching {
         if let Some(hidden) = graph.hidden.rows_of(block) {
             matching.subtract(hidden);

@@ -24,7 +24,6 @@ use common_plan::query::usage::{SpanUsageQuery, UsageQuery, UsageTotals};
 use common_plan::query::{AggregateGroups, AggregateQuery, Column, GroupKey, GroupKeyValue};
 use parking_lot::Mutex;
 use std::io::Write as _;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{CachePolicy, GroupedUsage, SpanUsage, StoredBlock};
@@ -132,13 +131,10 @@ impl PreparedUsageQuery {
         let total = Arc::new(Mutex::new(UsageAccumulator::default()));
         let prepared = self.clone();
         let shared = total.clone();
-        fanout::for_each(&query.pool, query.pool.threads(), blocks.len(), move |block_index| {
-            if let Some(weighted) = blocks.get(block_index) {
-                let found = prepared.block_usage(&weighted.block)?;
-                let additional = shared.lock().add(&found, weighted);
-                prepared.query.context.reserve(additional, MEMORY_PURPOSE)?;
-            }
-            Ok(ControlFlow::Continue(()))
+        fanout::map_in_parallel(query, blocks, move |weighted| {
+            let found = prepared.block_usage(&weighted.block)?;
+            let additional = shared.lock().add(&found, &weighted);
+            Ok(prepared.query.context.reserve(additional, MEMORY_PURPOSE)?)
         })?;
         let total = std::mem::take(&mut *total.lock());
         for (key, SpanUsage { spans, bytes, .. }) in total.usage.iter() {
