@@ -2,11 +2,11 @@
 
 use super::identity::{SpanIdentityVisitor, UnreadableBlockCallback};
 use crate::leaf::Leaf;
-use crate::leaf::extent::ExtentFilter;
-use crate::store::{HeadBatch, StoreView, VariantSelector, background};
+use crate::store::{HeadBatch, StepFilter, StoreView, VariantSelector, background};
 use common_cluster::{Extent, Slot, SlotDigest, SlotSet};
 use common_model::date::Date;
 use common_model::erasure::TombstoneSet;
+use common_model::ids::TraceId;
 use common_model::time::{TimeRange, UnixNanos};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -97,24 +97,23 @@ fn compute_digests(
     for pass in 0..passes {
         let pass_slots = (0..extent.slots).map(Slot);
         let pass_slots: SlotSet = pass_slots.filter(|slot| u64::from(slot.0) % passes == pass).collect();
-        let mut hashes = HashesBySlot::new();
-        let mut identities = SpanIdentityVisitor::new(|span, identity| {
-            let hash = span.trace.hash();
-            if !tombstones.may_contain(hash) {
-                let slot = Slot::for_hash(hash, extent.slots);
-                hashes.entry(slot).or_default().push(xxh3_64(identity));
-            }
-        });
+        let mut builder = DigestBuilder::new(extent.slots);
+        let mut identities =
+            SpanIdentityVisitor::new(|span, identity| builder.add_span(span.trace, identity, tombstones));
         if distinguish_variants {
             identities = identities.with_distinct_variants();
         }
-        identities.visit_view(view, &ExtentFilter::new(extent.within(&pass_slots)), on_unreadable)?;
-        digests.extend(into_digests(hashes));
+        let filter = StepFilter {
+            extent: extent.within(&pass_slots),
+            starts: TimeRange::ALL,
+        };
+        identities.visit_view(view, &filter, on_unreadable)?;
+        digests.extend(builder.finish());
     }
     Ok(digests)
 }
 
-/// Computes slot digests over batches that are not in the local store.
+/// Computes slot digests span by span, also over batches that are not in the local store.
 pub struct DigestBuilder {
     slots: u16,
     hashes: HashesBySlot,
@@ -127,14 +126,16 @@ impl DigestBuilder {
     }
 
     pub fn add(&mut self, batch: &SpanBatch, tombstones: &TombstoneSet) {
-        let mut identities = SpanIdentityVisitor::new(|span, identity| {
-            let hash = span.trace.hash();
-            if !tombstones.may_contain(hash) {
-                let slot = Slot::for_hash(hash, self.slots);
-                self.hashes.entry(slot).or_default().push(xxh3_64(identity));
-            }
-        });
+        let mut identities = SpanIdentityVisitor::new(|span, identity| self.add_span(span.trace, identity, tombstones));
         (0..batch.rows.len()).for_each(|row| identities.visit_row(batch, row));
+    }
+
+    fn add_span(&mut self, trace: TraceId, identity: &[u8], tombstones: &TombstoneSet) {
+        let hash = trace.hash();
+        if !tombstones.may_contain(hash) {
+            let slot = Slot::for_hash(hash, self.slots);
+            self.hashes.entry(slot).or_default().push(xxh3_64(identity));
+        }
     }
 
     pub fn finish(self) -> BTreeMap<Slot, SlotDigest> {

@@ -2,12 +2,10 @@
 //! export and is never skipped.
 
 use crate::leaf::Leaf;
-use crate::leaf::extent::ExtentFilter;
-use crate::store::{BlockFinder, StoreView, background};
+use crate::store::{BlockFinder, StepFilter, StoreView, background};
 use common_cluster::{Extent, ReplicaWrite, RequestPart, Slot, SlotSet};
 use common_model::date::Date;
-use common_model::ids::{RequestId, TenantId};
-use common_model::invariant::DebugUnwrap;
+use common_model::ids::RequestId;
 use common_model::otlp::write::MessageWriter;
 use common_model::time::{TimeRange, UnixNanos};
 use futures::stream::BoxStream;
@@ -15,8 +13,7 @@ use std::ops::Range;
 use tokio::sync::mpsc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::batch::SpanBatch;
-use vtstorage_format::block::{Block, CachePolicy, SlotRowSelection, StoredBlock};
-use vtstorage_format::rows::{RowSet, RowSource};
+use vtstorage_format::block::{CachePolicy, StoredBlock};
 
 #[cfg(test)]
 mod tests;
@@ -38,10 +35,9 @@ impl Leaf<'_> {
     /// id. Spans stored during the export may be missing. Dropping the stream stops the export. `day`
     /// restricts it to one partition.
     pub fn export_day(self, extent: Extent, day: Option<Date>) -> ExportStream {
-        let (view, is_incomplete) = self
-            .0
-            .checked_stored_view(day.map_or(TimeRange::ALL, Date::time_range), Some(&extent));
-        self.start_export(extent, view, day, is_incomplete)
+        let starts = day.map_or(TimeRange::ALL, Date::time_range);
+        let (view, is_incomplete) = self.0.checked_stored_view(starts, Some(&extent));
+        self.start_export(StepFilter { extent, starts }, view, is_incomplete)
     }
 
     /// Like [`Self::export_day`], but only guarantees the spans that arrived since `since`, for a replica that lost them
@@ -50,19 +46,18 @@ impl Leaf<'_> {
     pub fn export_since(self, extent: Extent, since: UnixNanos) -> ExportStream {
         let mut view = self.0.stored_view();
         view.retain_blocks_from(self.0.first_block_since(since));
-        self.start_export(extent, view, None, false)
+        let starts = TimeRange::ALL;
+        self.start_export(StepFilter { extent, starts }, view, false)
     }
 
-    fn start_export(self, extent: Extent, view: StoreView, day: Option<Date>, is_incomplete: bool) -> ExportStream {
+    fn start_export(self, filter: StepFilter, view: StoreView, is_incomplete: bool) -> ExportStream {
         let (sender, receiver) = mpsc::channel(MAX_QUEUED_MESSAGES);
         let finder = self.0.block_finder();
         let spawn_error_sender = sender.clone();
         let spawned = background::spawn(move || {
             let export = SpanExporter {
-                slots: extent.slots,
-                day,
+                filter,
                 finder,
-                extent: ExtentFilter::new(extent),
                 sender: sender.clone(),
             };
             let outcome = if is_incomplete {
@@ -103,20 +98,14 @@ impl From<StorageError> for ExportAbort {
 }
 
 struct SpanExporter {
-    slots: u16,
-    day: Option<Date>,
+    filter: StepFilter,
     finder: BlockFinder,
-    extent: ExtentFilter,
     sender: mpsc::Sender<Result<ReplicaWrite, StorageError>>,
 }
 
 impl SpanExporter {
     fn export_view(&self, view: &StoreView) -> Result<(), ExportAbort> {
-        let is_requested_day = |day| self.day.is_none_or(|is_requested_day| is_requested_day == day);
-        let blocks = view
-            .blocks()
-            .filter(|block| is_requested_day(block.day) && self.extent.has_epoch(block.epoch()));
-        for block in blocks {
+        for block in self.filter.blocks(view) {
             self.export_block(view, block).inspect_err(|stop| {
                 if let ExportAbort::Failed(error) = stop {
                     self.finder.report_unreadable(block, error);
@@ -124,54 +113,29 @@ impl SpanExporter {
             })?;
         }
         for head in view.batches() {
-            let rows = head.batch.rows.len() as u32;
-            let mut kept = match self.extent.select_batch_rows(&head.batch) {
-                SlotRowSelection::Nothing => continue,
-                SlotRowSelection::All => RowSet::from_range(rows, 0..rows),
-                SlotRowSelection::Some(kept) => kept,
-            };
-            if let Some(current) = view.current_rows_of_head(head) {
-                kept.intersect(&current);
-            }
-            let start = |row: &usize| head.batch.rows.get(*row).map(|row| row.start).debug_unwrap_or_default();
-            let kept = kept.iter().map(|row| row as usize);
-            let kept: Vec<usize> = kept
-                .filter(|row| is_requested_day(UnixNanos(start(row)).day()))
-                .collect();
+            let kept = self.filter.current_head_rows(view, head);
+            let kept: Vec<usize> = kept.iter().map(|row| row as usize).collect();
             self.export_batch(&head.batch, &kept)?;
         }
         Ok(())
     }
 
     fn export_block(&self, view: &StoreView, block: &StoredBlock) -> Result<(), ExportAbort> {
-        let current = view.current_rows_of_block(block);
-        let block = block.open()?;
-        let tenants = block.header.tenants.iter().map(|entry| TenantId(entry.tenant));
-        let mut kept = tenants.filter(|tenant| view.retains(*tenant, block.day));
-        kept.try_for_each(|tenant| self.export_tenant_rows(&block, tenant, current.as_ref()))
-    }
-
-    fn export_tenant_rows(&self, block: &Block, tenant: TenantId, current: Option<&RowSet>) -> Result<(), ExportAbort> {
-        let mut rows = block.rows(CachePolicy::NoFill);
-        let mut kept = match self.extent.select_block_rows(block.epoch(), tenant, &mut rows)? {
-            SlotRowSelection::Nothing => return Ok(()),
-            SlotRowSelection::All => RowSet::from_range(block.header.rows, rows.tenant_rows(tenant)),
-            SlotRowSelection::Some(kept) => kept,
-        };
-        if let Some(current) = current {
-            kept.intersect(current);
-        }
-        for ranges in chunk_ranges(&kept.ranges(), ROWS_PER_READ) {
-            let batch = rows.read_rows(&ranges)?;
-            let all: Vec<usize> = (0..batch.rows.len()).collect();
-            self.export_batch(&batch, &all)?;
+        let open = block.open()?;
+        let mut rows = open.rows(CachePolicy::NoFill);
+        for (_, kept) in self.filter.current_block_rows(view, block, &mut rows)? {
+            for ranges in chunk_ranges(&kept.ranges(), ROWS_PER_READ) {
+                let batch = rows.read_rows(&ranges)?;
+                let all: Vec<usize> = (0..batch.rows.len()).collect();
+                self.export_batch(&batch, &all)?;
+            }
         }
         Ok(())
     }
 
     fn export_batch(&self, batch: &SpanBatch, rows: &[usize]) -> Result<(), ExportAbort> {
         for rows in rows.chunks(rows_per_write(batch)) {
-            let write = encode_write(batch, rows, self.slots)?;
+            let write = encode_write(batch, rows, self.filter.extent.slots)?;
             self.sender
                 .blocking_send(Ok(write))
                 .map_err(|_| ExportAbort::ReceiverDropped)?;

@@ -1,15 +1,14 @@
 //! Reads span identities from heads and blocks, for digests and repairs. An identity is the byte encoding of tenant,
 //! trace id, span id, kind, start time and name.
 
-use crate::leaf::extent::ExtentFilter;
-use crate::store::StoreView;
+use crate::store::{StepFilter, StoreView};
 use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
 use common_model::span::dedup::for_each_copy_identity;
 use common_model::span::{SpanKind, StatusCode, duration_nanos};
 use common_plan::query::{Column, SpanField};
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::batch::{SpanBatch, SpanRow};
-use vtstorage_format::block::{BlockRows, CachePolicy, SlotRowSelection, StoredBlock};
+use vtstorage_format::block::{BlockRows, CachePolicy, StoredBlock};
 use vtstorage_format::rows::{LoadedColumn, LoadedRows, LoadedValues, RowSet, RowSource};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -51,62 +50,30 @@ impl<F: FnMut(&SpanIdentityFields<'_>, &[u8])> SpanIdentityVisitor<F> {
         self
     }
 
-    /// Visits the spans of a view that are in the extent. Reports a block that cannot be read to `on_unreadable`.
+    /// Visits the spans of a view that match the filter. Reports a block that cannot be read to `on_unreadable`.
     pub(super) fn visit_view(
         &mut self,
         view: &StoreView,
-        extent: &ExtentFilter,
+        filter: &StepFilter,
         on_unreadable: &UnreadableBlockCallback<'_>,
     ) -> Result<(), StorageError> {
-        self.visit_heads(view, extent);
-        for block in view.blocks().filter(|block| extent.has_epoch(block.epoch())) {
-            let result = self.visit_block(view, block, extent);
+        for head in view.batches() {
+            for row in filter.current_head_rows(view, head).iter() {
+                self.visit_row(&head.batch, row as usize);
+            }
+        }
+        for block in filter.blocks(view) {
+            let result = self.visit_block(view, block, filter);
             result.inspect_err(|error| on_unreadable(block, error))?;
         }
         Ok(())
     }
 
-    /// Visits the spans in the extent that have not been flushed to a block yet.
-    fn visit_heads(&mut self, view: &StoreView, extent: &ExtentFilter) {
-        for head in view.batches() {
-            let rows = head.batch.rows.len() as u32;
-            let mut selection = match extent.select_batch_rows(&head.batch) {
-                SlotRowSelection::Nothing => continue,
-                SlotRowSelection::All => RowSet::from_range(rows, 0..rows),
-                SlotRowSelection::Some(kept) => kept,
-            };
-            if let Some(current) = view.current_rows_of_head(head) {
-                selection.intersect(&current);
-            }
-            selection
-                .iter()
-                .for_each(|row| self.visit_row(&head.batch, row as usize));
-        }
-    }
-
-    /// Visits the spans of a block that are in the extent.
-    fn visit_block(
-        &mut self,
-        view: &StoreView,
-        block: &StoredBlock,
-        extent: &ExtentFilter,
-    ) -> Result<(), StorageError> {
+    fn visit_block(&mut self, view: &StoreView, block: &StoredBlock, filter: &StepFilter) -> Result<(), StorageError> {
         let open = block.open()?;
         let mut rows = open.rows(CachePolicy::NoFill);
-        if let Some(current) = view.current_rows_of_block(block) {
-            rows.restrict(current);
-        }
-        let tenants = block.summary.tenants.iter();
-        for tenant in tenants.filter(|tenant| view.retains(**tenant, block.day)) {
-            let mut selection = match extent.select_block_rows(block.epoch(), *tenant, &mut rows)? {
-                SlotRowSelection::Nothing => continue,
-                SlotRowSelection::All => RowSet::from_range(rows.row_count(), rows.tenant_rows(*tenant)),
-                SlotRowSelection::Some(kept) => kept,
-            };
-            rows.retain_visible(&mut selection);
-            if !selection.is_empty() {
-                self.visit_rows(&mut rows, (*tenant, block.epoch()), &selection)?;
-            }
+        for (tenant, selection) in filter.current_block_rows(view, block, &mut rows)? {
+            self.visit_rows(&mut rows, (tenant, block.epoch()), &selection)?;
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use super::*;
 use crate::store::Engine;
 use crate::store::testing::{TestSpan, message, open, spans, trace_id};
 use common_cluster::{ExtentRange, Placement};
-use common_model::ids::Epoch;
+use common_model::ids::{Epoch, TenantId};
 use futures::StreamExt;
 
 const SLOTS: u16 = 16;
