@@ -121,6 +121,20 @@ pub enum RowValues {
 }
 
 impl RowValues {
+    /// Returns the approximate size in memory.
+    pub fn memory_bytes(&self) -> usize {
+        match self {
+            Self::Dict { values, codes } => {
+                let dictionary_bytes: usize = values.iter().map(|value| 32 + value.len()).sum();
+                dictionary_bytes + codes.len() * size_of::<Option<u32>>()
+            }
+            Self::Values(values) => values
+                .iter()
+                .map(|value| value.as_ref().map_or(24, AttrValue::memory_bytes))
+                .sum(),
+        }
+    }
+
     /// The value of a row.
     pub fn get(&self, row: usize) -> Option<AttrValue> {
         match self {

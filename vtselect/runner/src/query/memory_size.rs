@@ -1,6 +1,5 @@
 //! Estimates the memory that query results use.
 
-use common_model::value::AttrValue;
 use common_plan::query::traces::TraceSummary;
 use common_plan::query::{Column, EventField, LinkField, QueryResult, ResultRowBatch, RowValues, span_bytes};
 
@@ -42,19 +41,6 @@ fn column_name_bytes(column: &Column) -> usize {
 fn rows_bytes(part: &ResultRowBatch) -> usize {
     match part {
         ResultRowBatch::Spans(spans) => spans.iter().map(span_bytes).sum(),
-        ResultRowBatch::Columns(rows) => rows.columns.iter().map(column_bytes).sum(),
-    }
-}
-
-fn column_bytes(column: &RowValues) -> usize {
-    match column {
-        RowValues::Dict { values, codes } => {
-            let dictionary_bytes: usize = values.iter().map(|value| 32 + value.len()).sum();
-            dictionary_bytes + codes.len() * size_of::<Option<u32>>()
-        }
-        RowValues::Values(values) => values
-            .iter()
-            .map(|value| value.as_ref().map_or(24, AttrValue::memory_bytes))
-            .sum(),
+        ResultRowBatch::Columns(rows) => rows.columns.iter().map(RowValues::memory_bytes).sum(),
     }
 }

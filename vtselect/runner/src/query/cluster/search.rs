@@ -3,7 +3,7 @@
 use super::extent_reader::{ExtentReader, FanoutContext};
 use super::response_buffer::{RESULT_CHANNEL_CAPACITY, ResultChunk, ResultReservation};
 use crate::query::memory_size::result_bytes;
-use common_cluster::{Extent, Slot, SlotSet};
+use common_cluster::{Extent, NodeId, Slot, SlotSet};
 use common_model::ids::TraceId;
 use common_plan::contract::QueryError;
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, ScanStats, TraceOrder};
@@ -64,14 +64,7 @@ pub(super) async fn rank_traces(
     extent: Extent,
 ) -> Result<(HashMap<TraceId, u64>, ScanStats, Vec<ResultReservation>), QueryError> {
     let shape = QueryShape::Ranking { limit, order };
-    let plan = Arc::new(QueryPlan { shape, ..plan });
-    let (inner, chunks) = fanout.subquery();
-    let (read, merged) = tokio::join!(
-        ExtentReader::run(inner, plan.clone(), extent),
-        merge_chunks(&plan, chunks)
-    );
-    let (result, reservations) = merged?;
-    read?;
+    let (result, reservations) = fanout.collect(QueryPlan { shape, ..plan }, None, extent).await?;
     let QueryResult::Traces { found, stats } = result else {
         return Ok(Default::default());
     };
@@ -117,6 +110,22 @@ pub(super) fn slots_of_traces(ids: &[TraceId], slots: u16) -> SlotSet {
 }
 
 impl FanoutContext {
+    /// Runs a subquery that does not need whole traces, and merges its parts. It first tries the `preferred` node.
+    pub(super) async fn collect(
+        &self,
+        plan: QueryPlan,
+        preferred: Option<NodeId>,
+        extent: Extent,
+    ) -> Result<(QueryResult, Vec<ResultReservation>), QueryError> {
+        let plan = Arc::new(plan);
+        let (inner, chunks) = self.subquery();
+        let read = ExtentReader::run_from(inner, plan.clone(), preferred, extent);
+        let (read, merged) = tokio::join!(read, merge_chunks(&plan, chunks));
+        let merged = merged?;
+        read?;
+        Ok(merged)
+    }
+
     /// Creates the context for a subquery, whose results go to the returned receiver instead of the consumer of the
     /// query.
     pub(super) fn subquery(&self) -> (Self, mpsc::Receiver<ResultChunk>) {

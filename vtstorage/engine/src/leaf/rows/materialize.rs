@@ -33,7 +33,7 @@ pub(super) fn read_columns(
             Some(loaded) => row_values(&loaded, &selection),
         });
     }
-    let bytes = values.iter().map(memory_bytes).sum();
+    let bytes = values.iter().map(RowValues::memory_bytes).sum();
     let part = ColumnRows {
         len: rows.len(),
         columns: values,
@@ -131,35 +131,5 @@ impl SelectedValues<'_> {
 
     fn map_values<T>(&self, values: &[T], value: impl Fn(&T) -> AttrValue) -> RowValues {
         RowValues::Values(self.values(values.len(), |i| values.get(i).map(&value)))
-    }
-}
-
-fn memory_bytes(values: &RowValues) -> usize {
-    match values {
-        RowValues::Dict { values, codes } => {
-            let string_bytes: usize = values.iter().map(|text| size_of::<Arc<str>>() + 16 + text.len()).sum();
-            string_bytes + codes.len() * size_of::<Option<u32>>()
-        }
-        RowValues::Values(values) => {
-            let content: usize = values.iter().flatten().map(heap_bytes).sum();
-            content + values.len() * size_of::<Option<AttrValue>>()
-        }
-    }
-}
-
-/// Returns the approximate heap size of a value.
-fn heap_bytes(value: &AttrValue) -> usize {
-    match value {
-        AttrValue::Str(text) => 16 + text.len(),
-        AttrValue::Bytes(bytes) => 16 + bytes.len(),
-        AttrValue::Array(values) => values
-            .iter()
-            .map(|value| size_of::<AttrValue>() + heap_bytes(value))
-            .sum(),
-        AttrValue::Map(entries) => entries
-            .iter()
-            .map(|entry| size_of::<common_model::value::Attribute>() + 16 + entry.key.len() + heap_bytes(&entry.value))
-            .sum(),
-        AttrValue::Empty | AttrValue::Bool(_) | AttrValue::Int(_) | AttrValue::Double(_) => 0,
     }
 }

@@ -1,7 +1,7 @@
 //! Fetches traces from the storage nodes, so that this process can evaluate them.
 
-use crate::query::cluster::extent_reader::{ExtentReader, FanoutContext};
-use crate::query::cluster::search::{merge_chunks, slots_of_traces};
+use crate::query::cluster::extent_reader::FanoutContext;
+use crate::query::cluster::search::slots_of_traces;
 use crate::query::split_traces::{self, FetchedTraces, TRACES_PER_BATCH, TraceFetcher};
 use common_cluster::Extent;
 use common_macros::boxed_async;
@@ -11,7 +11,6 @@ use common_plan::query::traces::TraceHorizon;
 use common_plan::query::{QueryPlan, QueryResult};
 use futures::TryStreamExt as _;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 pub(super) struct ExtentFetcher<'f> {
     fanout: &'f FanoutContext,
@@ -51,15 +50,10 @@ impl TraceFetcher for ExtentFetcher<'_> {
 
     async fn fetch_batch(&self, ids: Vec<TraceId>) -> Result<FetchedTraces, QueryError> {
         let extent = self.extent.within(&slots_of_traces(&ids, self.extent.slots));
-        let plan = Arc::new(QueryPlan::traces_by_id(self.tenant, ids));
-        let (mut inner, chunks) = self.fanout.subquery();
-        inner.output.context = inner.output.context.for_many_traces();
-        let (read, merged) = tokio::join!(
-            ExtentReader::run(inner, plan.clone(), extent),
-            merge_chunks(&plan, chunks)
-        );
-        let (result, memory) = merged?;
-        read?;
+        let plan = QueryPlan::traces_by_id(self.tenant, ids);
+        let mut fanout = self.fanout.clone();
+        fanout.output.context = fanout.output.context.for_many_traces();
+        let (result, memory) = fanout.collect(plan, None, extent).await?;
         let QueryResult::Traces { found, stats } = result else {
             return Err(QueryError::Storage("a read by trace id returned no traces".into()));
         };

@@ -1,9 +1,8 @@
 //! The parts of split slots, and the times at which they have spans.
 
 use super::reads::NodeReads;
-use crate::query::cluster::extent_reader::{ExtentReader, FanoutContext};
+use crate::query::cluster::extent_reader::FanoutContext;
 use crate::query::cluster::response_buffer::ResultReservation;
-use crate::query::cluster::search::merge_chunks;
 use common_cluster::{Extent, NodeId, Slot, SlotSet};
 use common_model::ids::{Epoch, TenantId};
 use common_model::time::{TimeRange, UnixNanos};
@@ -13,7 +12,6 @@ use common_plan::query::traces::{SearchRange, TraceHorizon};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
 use futures::future::try_join_all;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// Some split slots, with the epochs that one read has of them.
@@ -45,18 +43,13 @@ impl SplitPart {
         filter: SpanFilter,
         query: PartQuery,
     ) -> Result<(QueryResult, Vec<ResultReservation>), QueryError> {
-        let plan = Arc::new(QueryPlan {
+        let plan = QueryPlan {
             tenant: self.tenant,
             range,
             filter,
             shape: QueryShape::Part(query),
-        });
-        let (inner, chunks) = fanout.subquery();
-        let read = ExtentReader::run_from(inner, plan.clone(), self.node, self.extent.clone());
-        let (read, merged) = tokio::join!(read, merge_chunks(&plan, chunks));
-        let merged = merged?;
-        read?;
-        Ok(merged)
+        };
+        fanout.collect(plan, self.node, self.extent.clone()).await
     }
 
     async fn with_inventory(mut self, fanout: &FanoutContext, range: TimeRange) -> Result<Self, QueryError> {
