@@ -90,6 +90,12 @@ impl TimeRange {
         Self::new(self.start.min(other.start), self.end.max(other.end))
     }
 
+    /// Extends the range by `margin` at both ends.
+    #[must_use]
+    pub fn widened(self, margin: std::time::Duration) -> Self {
+        Self::new(self.start.saturating_sub(margin), self.end.saturating_add(margin))
+    }
+
     /// Returns the part of the range after `time`, if there is any.
     pub fn after(&self, time: UnixNanos) -> Option<Self> {
         (time < self.end).then(|| Self::new(UnixNanos(time.0 + 1).max(self.start), self.end))

@@ -92,10 +92,7 @@ pub(super) fn select_traces(reader: &AnalysisReader<'_>, volume: &SpanVolume) ->
     let has_sample = windows.iter().any(is_sampled);
     let filter = shares.max().filter(|_| has_sample).unwrap_or(TraceShare::ALL).filter();
     let reader = AnalysisReader { filter, ..*reader };
-    let range = TimeRange::new(
-        range.start.saturating_sub(TRACE_MARGIN),
-        range.end.saturating_add(TRACE_MARGIN),
-    );
+    let range = range.widened(TRACE_MARGIN);
     count_all_spans(&reader, range, &mut listed)?;
     limit_spans(&mut listed, max_spans);
     Ok(TraceSelection {

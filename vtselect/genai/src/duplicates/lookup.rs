@@ -181,10 +181,7 @@ pub fn range_of_calls(groups: &AggregateGroups) -> Option<TimeRange> {
 
 /// Extends a range to the other spans of the calls that start in it.
 pub fn with_margin(range: TimeRange) -> TimeRange {
-    TimeRange::new(
-        range.start.saturating_sub(MAX_START_DISTANCE),
-        range.end.saturating_add(MAX_START_DISTANCE),
-    )
+    range.widened(MAX_START_DISTANCE)
 }
 
 /// Returns a plan for the traces in which [`candidates_plan`] may find something. It looks only at the keys that spans

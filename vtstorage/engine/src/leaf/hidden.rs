@@ -4,7 +4,6 @@ use super::filter::RowFilter;
 use super::fragments::TraceWindow;
 use super::query::LeafQuery;
 use common_model::ids::TenantId;
-use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::parts::{HiddenSpans, HiddenTraceMatcher, HiddenTraces};
 use std::sync::Arc;
@@ -74,11 +73,7 @@ impl HiddenRowFilter {
                 HiddenTraces::Listed(traces) => blocks.extend(window.blocks_with(query, traces)?),
                 HiddenTraces::Unlisted { slots, .. } => {
                     let is_affected = |block: &Arc<StoredBlock>| {
-                        let summary = &block.summary;
-                        starts.overlaps(TimeRange::new(
-                            UnixNanos(summary.min_start),
-                            UnixNanos(summary.max_start),
-                        )) && reads_any_slot(query, block, slots)
+                        starts.overlaps(block.summary.starts()) && reads_any_slot(query, block, slots)
                     };
                     blocks.extend(window.blocks(query).into_iter().filter(is_affected));
                 }

@@ -401,8 +401,7 @@ impl LeafQuery {
     /// Returns the blocks with spans of the plan's tenant in the extent that start in its time range, or up to
     /// `distance` before or after it.
     pub(super) fn blocks_near(&self, distance: Duration) -> Vec<Arc<StoredBlock>> {
-        let TimeRange { start, end } = self.plan.range;
-        let range = TimeRange::new(start.saturating_sub(distance), end.saturating_add(distance));
+        let range = self.plan.range.widened(distance);
         let mut blocks = self.view.blocks_overlapping(self.plan.tenant, range);
         blocks.retain(|block| self.has_epoch(block.epoch()));
         blocks

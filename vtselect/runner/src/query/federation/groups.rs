@@ -9,7 +9,6 @@ use crate::query::PlanConcurrency;
 use crate::query::memory_size::result_bytes;
 use crate::query::split_traces;
 use common_model::ids::TraceId;
-use common_model::time::TimeRange;
 use common_plan::contract::{QueryError, QueryResultStream};
 use common_plan::query::graph::CHILD_SEARCH_MARGIN;
 use common_plan::query::parts::{HiddenSpans, HiddenTraces, PartQuery, RestrictedQuery, TraceGrouping};
@@ -81,10 +80,7 @@ async fn list_traces(fanout: &Fanout, plan: &QueryPlan) -> Result<Option<TraceLi
         shape: QueryShape::Part(PartQuery::Matching { limit: max_candidates }),
         ..plan.clone()
     };
-    let range = TimeRange::new(
-        plan.range.start.saturating_sub(CHILD_SEARCH_MARGIN),
-        plan.range.end.saturating_add(CHILD_SEARCH_MARGIN),
-    );
+    let range = plan.range.widened(CHILD_SEARCH_MARGIN);
     let rootless = QueryPlan {
         tenant: plan.tenant,
         range,

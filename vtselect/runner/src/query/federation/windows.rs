@@ -95,7 +95,7 @@ async fn with_trace_margin(fanout: &Fanout, range: TimeRange) -> TimeRange {
         return range;
     }
     let margin = max_trace_duration(fanout, range).await;
-    TimeRange::new(range.start.saturating_sub(margin), range.end.saturating_add(margin))
+    range.widened(margin)
 }
 
 /// Returns the lowest `--storage.maxTraceDuration` of the members that have spans of `range`, or [`Duration::MAX`] if

@@ -56,10 +56,7 @@ const ENDLESS_TRACE: &str =
 
 /// Returns the time range in which the other spans of the traces in `starts` are expected.
 pub(super) fn with_margin(starts: TimeRange) -> TimeRange {
-    TimeRange::new(
-        starts.start.saturating_sub(CHILD_SEARCH_MARGIN),
-        starts.end.saturating_add(CHILD_SEARCH_MARGIN),
-    )
+    starts.widened(CHILD_SEARCH_MARGIN)
 }
 
 /// Returns the number of traces that one search may have.

@@ -7,7 +7,7 @@ use crate::leaf::query::LeafQuery;
 use crate::store::PartitionView;
 use common_model::date::Date;
 use common_model::ids::TraceId;
-use common_model::time::{TimeRange, UnixNanos};
+use common_model::time::TimeRange;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -97,9 +97,8 @@ impl TraceWindow {
 
     /// Returns the window in which nearly all traces with a span in `range` are complete.
     pub(in crate::leaf) fn around(query: &LeafQuery, range: TimeRange) -> Self {
-        Self(query.max_trace_duration.map_or(TimeRange::ALL, |margin| {
-            TimeRange::new(range.start.saturating_sub(margin), range.end.saturating_add(margin))
-        }))
+        let margin = query.max_trace_duration;
+        Self(margin.map_or(TimeRange::ALL, |margin| range.widened(margin)))
     }
 
     pub(in crate::leaf) fn starts(self) -> TimeRange {
@@ -107,9 +106,8 @@ impl TraceWindow {
     }
 
     fn overlaps(self, block: &StoredBlock) -> bool {
-        let summary = &block.summary;
-        self.0
-            .overlaps(UnixNanos(summary.min_start), UnixNanos(summary.max_start))
+        let starts = block.summary.starts();
+        self.0.overlaps(starts.start, starts.end)
     }
 
     /// Returns the blocks in the window that have spans of the plan's tenant, ordered by day and id.

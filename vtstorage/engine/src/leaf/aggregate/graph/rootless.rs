@@ -46,10 +46,7 @@ pub(in crate::leaf) fn rootless_traces(
 }
 
 fn root_window(starts: TimeRange) -> TimeRange {
-    TimeRange::new(
-        starts.start.saturating_sub(ROOT_MARGIN),
-        starts.end.saturating_add(ROOT_MARGIN),
-    )
+    starts.widened(ROOT_MARGIN)
 }
 
 /// True if the search has found a root of the trace in `window`.
