@@ -2,10 +2,10 @@
 //! and certificate rotation at run time.
 
 use axum::Router;
-use common_base::tls::{StorageNodeTlsConfig, TlsConfig, TrustedCertificates};
+use common_base::tls::{CallerTlsConfig, StorageNodeTlsConfig, TlsConfig, TrustedCertificates};
 use common_plan::contract::QueryError;
 use common_server::http::{ConnectionLimits, HttpApp, HttpListener, ServerLifecycle, serve};
-use common_server::http_client::{self, root_cause};
+use common_server::http_client::{self, DirectClient, root_cause};
 use common_server::rpc::{NodeCredentials, StorageNodeClient, status, with_auth};
 use std::fs;
 use std::io::{Read, Write};
@@ -190,6 +190,96 @@ async fn the_clients_of_other_systems_accept_a_trusted_self_signed_certificate()
             .env("SSL_CERT_FILE", &trusted.certificate)
             .run();
         assert!(bucket_client.stderr.contains(expected), "{bucket_client:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_direct_client_expects_the_server_name_keeps_the_host_and_notices_new_certificates() {
+    let fixture = CertificateFixture::new();
+    let names = ["vt.invalid", "127.0.0.2"];
+    let files = fixture
+        .authority
+        .issue_for(&names, fixture.dir.path(), "server", CertificateValidity::Valid);
+    let listener = HttpListener {
+        tcp: TcpListener::bind("127.0.0.1:0").await.unwrap(),
+        tls: server_config(&files).server(None).unwrap(),
+    };
+    let addr = listener.tcp.local_addr().unwrap();
+    let echo = async |request: axum::extract::Request| {
+        let host = request.headers().get("host").map(|host| host.to_str().unwrap());
+        host.or(request.uri().authority().map(|host| host.as_str()))
+            .unwrap()
+            .to_owned()
+    };
+    let app = HttpApp::bare(Router::new().fallback(echo));
+    tokio::spawn(serve(
+        "test",
+        listener,
+        app,
+        ServerLifecycle::new(),
+        ConnectionLimits::DEFAULT,
+    ));
+
+    let url: url::Url = format!("https://{addr}/").parse().unwrap();
+    let connect = |name: Option<&str>| {
+        let config = CallerTlsConfig {
+            tls_ca_file: Some(fixture.authority.write(fixture.dir.path(), "ca.crt")),
+            tls_server_name: name.map(str::to_owned),
+            ..CallerTlsConfig::default()
+        };
+        DirectClient::new(&url, Some(&config.client().unwrap()), |builder| builder).unwrap()
+    };
+    let request = || reqwest::Request::new(reqwest::Method::GET, url.clone());
+    for name in names {
+        let response = connect(Some(name)).send(request()).await.unwrap();
+        assert_eq!(
+            reqwest::Response::from(response).text().await.unwrap(),
+            addr.to_string()
+        );
+    }
+    for name in [None, Some("other.invalid")] {
+        let error = root_cause(&connect(name).send(request()).await.unwrap_err());
+        assert!(error.contains("not valid for name"), "{error}");
+    }
+
+    let client = connect(None);
+    assert!(!client.is_outdated());
+    TestAuthority::new().write(fixture.dir.path(), "ca.crt");
+    let deadline = Instant::now() + TEST_TIMEOUT;
+    while !client.is_outdated() {
+        assert!(Instant::now() < deadline, "the CA file is not reloaded");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bucket_requests_follow_the_proxy_variables() {
+    let refuse = async |text: &'static str| {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addr = listener.local_addr().unwrap();
+        let router = Router::new().fallback(move || async move { (axum::http::StatusCode::FORBIDDEN, text) });
+        tokio::spawn(axum::serve(listener, router).into_future());
+        addr
+    };
+    let bucket = refuse("the bucket responds").await;
+    let proxy = refuse("the proxy responds").await;
+    let tunnel_error = format!("the proxy http://{proxy} from https_proxy");
+    for (scheme, no_proxy, expected) in [
+        ("http", "other.invalid", "the proxy responds"),
+        ("http", "*", "the bucket responds"),
+        ("https", "other.invalid", tunnel_error.as_str()),
+    ] {
+        let output = ServerOptions::default()
+            .flag("--storage.restoreFrom=s3://backups/monday")
+            .flag(format!("--backup.endpoint={scheme}://{bucket}"))
+            .flag("--backup.retryPeriod=0")
+            .env("AWS_ACCESS_KEY_ID", "made-up")
+            .env("AWS_SECRET_ACCESS_KEY", "made-up")
+            .env(&format!("{scheme}_proxy"), format!("http://ann:hidden@{proxy}"))
+            .env("no_proxy", no_proxy)
+            .run();
+        assert!(output.stderr.contains(expected), "{output:?}");
+        assert!(!output.stderr.contains("hidden"), "{output:?}");
     }
 }
 
