@@ -11,6 +11,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response;
 use common_model::ids::{SpanId, TraceId};
+use common_model::span::parents::ParentRef;
 use common_model::span::{Span, SpanKind, StatusCode};
 use common_model::time::UnixNanos;
 use common_model::value::Attribute;
@@ -23,7 +24,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtselect_findings::trace::{
-    AnalyzedTrace, OutlineError, OutlineParent, OutlineSpan, OutlineStrings, RepeatedCallGroup, SpanError, TraceOutline,
+    AnalyzedTrace, OutlineError, OutlineSpan, OutlineStrings, RepeatedCallGroup, SpanError, TraceOutline,
 };
 use vtselect_runner::http::{ResponseWriter, json, read_body};
 
@@ -192,7 +193,7 @@ impl PostedOutline {
         let outcomes = posted.outcomes();
         let span = |index: usize| OutlineSpan {
             id: SpanId((index as u64).to_be_bytes()),
-            parent: OutlineParent::from_code(posted.parent[index]),
+            parent: ParentRef::from_code(posted.parent[index]),
             start: posted.start[index],
             duration: posted.duration[index],
             kind: SpanKind(posted.kind[index].into()),

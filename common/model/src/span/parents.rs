@@ -26,6 +26,24 @@ pub enum ParentRef {
 }
 
 impl ParentRef {
+    /// The inverse of [`Self::to_code`]. An index that is too large remains out of bounds.
+    pub fn from_code(code: i64) -> Self {
+        match code {
+            0.. => Self::At(u32::try_from(code).unwrap_or(u32::MAX)),
+            -1 => Self::None,
+            _ => Self::Missing,
+        }
+    }
+
+    /// Returns the parent's index, -1 for no parent, or -2 for a missing one.
+    pub fn to_code(self) -> i64 {
+        match self {
+            Self::At(index) => index.into(),
+            Self::None => -1,
+            Self::Missing => -2,
+        }
+    }
+
     pub fn index(self) -> Option<usize> {
         match self {
             Self::At(index) => Some(index as usize),

@@ -2,9 +2,10 @@
 //! services that earlier rounds saw too rarely, so that a busy service does not crowd out the others.
 
 use crate::reader::{AnalysisReader, strings_filter};
-use crate::trace::{AnalyzedTrace, OutlineParent};
+use crate::trace::AnalyzedTrace;
 use crate::trace_sample::limit_total_spans;
 use common_model::ids::{SpanId, TraceId};
+use common_model::span::parents::ParentRef;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::{Column, TraceOrder};
@@ -107,7 +108,7 @@ fn add_trace(samples: &mut SenderSamples, trace: &AnalyzedTrace, finished: &BTre
         let sample = samples.entry(service.clone()).or_default();
         sample.traces += usize::from(counted.insert(span.service));
         sample.spans += 1;
-        if span.parent == OutlineParent::Missing {
+        if span.parent == ParentRef::Missing {
             sample.orphans += 1;
             sample.orphan_example.get_or_insert((outline.id, span.id));
         }

@@ -39,7 +39,7 @@ pub use conversation::{
 pub use critical_path::CriticalPath;
 pub use details::SpanError;
 pub use location::{SpanLocation, host_of};
-pub use outline::{OutlineError, OutlineParent, OutlineSpan, OutlineStrings, TraceOutline};
+pub use outline::{OutlineError, OutlineSpan, OutlineStrings, TraceOutline};
 pub use queue_waits::{QueueCounterpart, QueueWait};
 pub use read::TraceReader;
 pub(crate) use read::{build_outlines, outline_query};

@@ -38,7 +38,7 @@ pub struct OutlineStrings {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OutlineSpan {
     pub id: SpanId,
-    pub parent: OutlineParent,
+    pub parent: ParentRef,
     /// Relative to the outline's origin
     pub start: i64,
     pub duration: i64,
@@ -51,67 +51,6 @@ pub struct OutlineSpan {
     pub name: u32,
     pub service: u32,
     pub attribute: Option<u32>,
-}
-
-/// The parent of a span in an outline.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum OutlineParent {
-    #[default]
-    None,
-    /// The span refers to a parent that is not stored
-    Missing,
-    Index(usize),
-}
-
-/// The codes of a span without a parent id, and of one whose parent is not stored.
-const ROOT: i64 = -1;
-const MISSING: i64 = -2;
-
-impl From<ParentRef> for OutlineParent {
-    fn from(parent: ParentRef) -> Self {
-        match parent {
-            ParentRef::None => Self::None,
-            ParentRef::Missing => Self::Missing,
-            ParentRef::At(index) => Self::Index(index as usize),
-        }
-    }
-}
-
-impl From<OutlineParent> for ParentRef {
-    fn from(parent: OutlineParent) -> Self {
-        match parent {
-            OutlineParent::None => Self::None,
-            OutlineParent::Missing => Self::Missing,
-            OutlineParent::Index(index) => u32::try_from(index).map_or(Self::Missing, Self::At),
-        }
-    }
-}
-
-impl OutlineParent {
-    /// The inverse of [`Self::to_code`].
-    pub fn from_code(code: i64) -> Self {
-        match usize::try_from(code) {
-            Ok(index) => Self::Index(index),
-            Err(_) if code == ROOT => Self::None,
-            Err(_) => Self::Missing,
-        }
-    }
-
-    /// Returns the parent's index, -1 for no parent, or -2 for a missing one.
-    pub fn to_code(self) -> i64 {
-        match self {
-            Self::None => ROOT,
-            Self::Missing => MISSING,
-            Self::Index(index) => i64::try_from(index).unwrap_or(MISSING),
-        }
-    }
-
-    pub fn index(self) -> Option<usize> {
-        match self {
-            Self::Index(index) => Some(index),
-            Self::None | Self::Missing => None,
-        }
-    }
 }
 
 impl OutlineSpan {
@@ -176,7 +115,7 @@ impl TraceOutline {
         let origin = records.first()?.start;
         let span = |(record, parent): (&OutlineRecord, ParentRef)| OutlineSpan {
             id: record.id,
-            parent: parent.into(),
+            parent,
             start: clamp_nanos(record.start - origin),
             duration: clamp_nanos(record.duration),
             clock_shift: 0,
@@ -234,10 +173,10 @@ impl TraceOutline {
                 }
             }
         }
-        let mut parents: Vec<ParentRef> = spans.iter().map(|span| span.parent.into()).collect();
+        let mut parents: Vec<ParentRef> = spans.iter().map(|span| span.parent).collect();
         break_cycles(&mut parents);
         for (span, parent) in spans.iter_mut().zip(parents) {
-            span.parent = parent.into();
+            span.parent = parent;
             span.start = span.start.clamp(-MAX_NANOS, MAX_NANOS);
             span.duration = span.duration.clamp(0, MAX_NANOS);
         }
@@ -278,7 +217,7 @@ impl TraceOutline {
         let mut order: Vec<usize> = (0..self.spans.len()).collect();
         order.sort_by_key(|span| self.spans[*span].start);
         let mut new_indexes = vec![0; order.len()];
-        for (index, span) in order.iter().enumerate() {
+        for (index, span) in (0..).zip(&order) {
             new_indexes[*span] = index;
         }
         let first = order.first().map_or(0, |span| self.spans[*span].start);
@@ -286,7 +225,7 @@ impl TraceOutline {
             parent: span
                 .parent
                 .index()
-                .map_or(span.parent, |parent| OutlineParent::Index(new_indexes[parent])),
+                .map_or(span.parent, |parent| ParentRef::At(new_indexes[parent])),
             start: (span.start - first).min(MAX_NANOS),
             ..span
         };

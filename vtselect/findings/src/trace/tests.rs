@@ -7,6 +7,7 @@ use super::causes::{self, TraceBaseline};
 use super::compare::steps;
 use super::*;
 use common_model::ids::SpanId;
+use common_model::span::parents::ParentRef;
 use common_model::span::{SpanKind, StatusCode};
 use common_model::time::UnixNanos;
 use common_plan::query::derived::Outcome;
@@ -48,9 +49,9 @@ fn trace(tree: &str) -> AnalyzedTrace {
         let kind = ["s", "c", ">", "<"].iter().position(|flag| flags.contains(flag));
         let times = flags.iter().find_map(|flag| flag.strip_prefix('×')?.parse().ok());
         let no_parent = if flags.contains(&"?") {
-            OutlineParent::Missing
+            ParentRef::Missing
         } else {
-            OutlineParent::None
+            ParentRef::None
         };
         for repetition in 0..times.unwrap_or(1i64) {
             let text = |text: &str| text.replace('#', &repetition.to_string());
@@ -60,7 +61,7 @@ fn trace(tree: &str) -> AnalyzedTrace {
                 id,
                 parent: ancestors
                     .last()
-                    .map_or(no_parent, |(_, parent)| OutlineParent::Index(*parent)),
+                    .map_or(no_parent, |(_, parent)| ParentRef::At(*parent as u32)),
                 start: start + repetition * (end - start),
                 duration: end - start,
                 kind: SpanKind(kind.map_or(1, |kind| kind as i32 + 2)),
@@ -498,7 +499,7 @@ fn analyze_spans(spans: Vec<OutlineSpan>) -> AnalyzedTrace {
 fn very_deep_trace_does_not_overflow_the_stack() {
     const SPANS: i64 = 100_000;
     let span = |index: i64| OutlineSpan {
-        parent: OutlineParent::from_code(index - 1),
+        parent: ParentRef::from_code(index - 1),
         start: index,
         duration: 2 * (SPANS - index),
         outcome: Outcome::Failed,
@@ -516,7 +517,7 @@ proptest! {
         span_fields in prop::collection::vec((-2..12i64, time(), time(), 0..6i32, 0..3i32, 0..2u32), 12)
     ) {
         let spans = span_fields.into_iter().map(|(parent, start, duration, kind, status, service)| OutlineSpan {
-            parent: OutlineParent::from_code(parent),
+            parent: ParentRef::from_code(parent),
             start,
             duration,
             kind: SpanKind(kind),

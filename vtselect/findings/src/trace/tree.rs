@@ -1,6 +1,7 @@
 //! The parent-child structure of a trace.
 
-use super::outline::{OutlineParent, OutlineSpan};
+use super::outline::OutlineSpan;
+use common_model::span::parents::ParentRef;
 use std::cmp::Reverse;
 
 /// The span tree of an outline. Siblings are sorted by start time.
@@ -58,7 +59,7 @@ impl OutlineTree {
     pub(super) fn main_root(&self, spans: &[OutlineSpan]) -> usize {
         let rank = |root: &usize| {
             (
-                spans[*root].parent == OutlineParent::None,
+                spans[*root].parent == ParentRef::None,
                 spans[*root].duration,
                 Reverse(*root),
             )

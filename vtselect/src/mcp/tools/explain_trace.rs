@@ -9,6 +9,7 @@ use crate::mcp::tool::{McpTool, TRACE_ID, ToolParameter, ToolParameterType};
 use crate::mcp::tool_call::McpToolCall;
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::Span;
+use common_model::span::parents::ParentRef;
 use common_model::time::UnixNanos;
 use common_model::value::find_path;
 use common_plan::contract::QueryError;
@@ -19,8 +20,8 @@ use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::sync::Arc;
 use vtselect_findings::trace::{
-    AnalyzedTrace, OutlineParent, QueueCounterpart, QueueWait, RepeatedCallGroup, TraceCause, TraceCauseReason,
-    TraceDiagnosis, host_of,
+    AnalyzedTrace, QueueCounterpart, QueueWait, RepeatedCallGroup, TraceCause, TraceCauseReason, TraceDiagnosis,
+    host_of,
 };
 use vtselect_runner::query::ResultKind;
 
@@ -404,7 +405,7 @@ fn report_other_observations(report: &mut ToolReport, analysis: &TraceDiagnosis)
         .outline
         .spans
         .iter()
-        .filter(|span| span.parent == OutlineParent::Missing);
+        .filter(|span| span.parent == ParentRef::Missing);
     if let orphans @ 1.. = orphans.count() {
         let orphans = pluralize(orphans, "span");
         report.push_line(format!("The trace is incomplete: {orphans} without a stored parent."));

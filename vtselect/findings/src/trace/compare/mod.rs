@@ -9,12 +9,12 @@ pub use values::DifferingValue;
 
 use super::analysis::AnalyzedTrace;
 use super::baseline::{function_result, hour_before};
-use super::outline::OutlineParent;
 use super::read::{TraceReader, similar_spans_filter};
 use crate::reader::median_duration;
 use crate::statistics::upper_median;
 use common_model::ids::TraceId;
 use common_model::span::Span;
+use common_model::span::parents::ParentRef;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::{Column, RowOrder, SpanField, SpanFilter};
@@ -119,7 +119,7 @@ impl TraceReader<'_> {
     async fn baseline_traces(self, trace: &AnalyzedTrace) -> Result<Vec<TraceId>, QueryError> {
         let outline = &trace.outline;
         let mut filter = similar_spans_filter(outline, trace.root);
-        if outline.spans[trace.root].parent == OutlineParent::None {
+        if outline.spans[trace.root].parent == ParentRef::None {
             filter = filter.and(SpanFilter::without_parent());
         }
         let range = hour_before(outline.origin);
