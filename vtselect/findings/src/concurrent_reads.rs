@@ -7,12 +7,13 @@
 //!
 //! If a batch does not fit into memory, its reads start again and run one plan at a time.
 
-use super::executor::{PlanExecutor, batched_result_bytes};
+use super::executor::PlanExecutor;
 use super::reader::AnalysisReader;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::{QueryPlan, QueryResult};
 use common_plan::schedule::maybe_yield;
 use std::cell::RefCell;
+use vtselect_runner::query::result_bytes;
 
 /// Ends the replays of a read whose plans never equal the recorded ones, as with NaN in a filter.
 const MAX_BATCHES_PER_READ: usize = 12;
@@ -157,7 +158,7 @@ impl<'a, T> BackgroundRead<'a, T> {
             for (plan, result) in results {
                 recorded
                     .memory
-                    .reserve(batched_result_bytes(&result), "holding the results of concurrent plans")?;
+                    .reserve(result_bytes(&result), "holding the results of concurrent plans")?;
                 recorded.results.push((plan, result));
             }
         }

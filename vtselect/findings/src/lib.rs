@@ -98,7 +98,7 @@ pub use anomalies::{AnomalyReport, DetectionDepth, detect_anomalies};
 pub use change_point::Proportion;
 pub use errors::{ErrorGroup, ErrorSummary, ErrorSummaryQuery, summarize_errors};
 pub use event_comparison::{compare_event_names, is_compared_event_field};
-pub use executor::{PlanExecutor, batched_result_bytes};
+pub use executor::PlanExecutor;
 pub use finding::{AnomalyFinding, AnomalySymptom, CallCountIncrease, CorrelatedValues, FieldValuePair, MissingCall};
 pub use incidents::{EvaluationCoverage, INCIDENT_HISTORY, Incident, IncidentTracker, PagingPolicy, Severity};
 pub use neighborhood::service_graph_neighborhood;

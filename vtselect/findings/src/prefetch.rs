@@ -4,11 +4,12 @@
 //! answers an equal plan. If the executor runs one plan at a time, nothing is prefetched.
 
 use super::concurrent_reads::{first_plans, may_succeed_alone};
-use super::executor::{PlanExecutor, batched_result_bytes};
+use super::executor::PlanExecutor;
 use super::reader::AnalysisReader;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::{QueryPlan, QueryResult};
 use std::cell::RefCell;
+use vtselect_runner::query::result_bytes;
 
 /// An executor that adds the queued plans to its next round trip, and holds their results until they are requested.
 pub(super) struct Prefetcher<'a> {
@@ -73,7 +74,7 @@ impl<'a> Prefetcher<'a> {
         let results = self.executor.execute_batch(&plans)?;
         for (plan, result) in plans.into_iter().zip(results) {
             let memory = self.context.scoped();
-            memory.reserve(batched_result_bytes(&result), "holding prefetched results")?;
+            memory.reserve(result_bytes(&result), "holding prefetched results")?;
             self.results.borrow_mut().push(PrefetchedResult {
                 plan,
                 result,

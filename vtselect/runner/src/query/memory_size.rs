@@ -4,7 +4,7 @@ use common_plan::query::traces::TraceSummary;
 use common_plan::query::{Column, EventField, LinkField, QueryResult, ResultRowBatch, RowValues, span_bytes};
 
 /// Returns the approximate size of a result part in bytes, excluding data that its spans share.
-pub(super) fn result_bytes(result: &QueryResult) -> usize {
+pub fn result_bytes(result: &QueryResult) -> usize {
     match result {
         QueryResult::Traces { found, .. } => {
             let spans = found.iter().flat_map(|found| &found.trace.spans);

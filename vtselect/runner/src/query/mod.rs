@@ -30,6 +30,7 @@ pub use all_copies::AllCopiesSource;
 pub use concurrency::PlanConcurrency;
 pub use downsampling_client::{DownsamplingClient, StoreDownsamplingReport};
 pub use language::QueryLanguage;
+pub use memory_size::result_bytes;
 pub use messages::trailing_zero_bits_regex;
 pub use param_error::ParamError;
 use partial::parse_allow_partial;

@@ -16,7 +16,6 @@ use tokio::task::JoinSet;
 use vtselect_runner::query::checks::{ConditionSyntax, ResultContents};
 
 use super::{ExplainReport, PlanRun};
-use vtselect_findings::batched_result_bytes;
 use vtselect_logsql::ast::{LogsqlFilter, LogsqlQuery, Pipe};
 use vtselect_logsql::exec::filters::{RowFilter, resolve_subqueries};
 use vtselect_logsql::exec::pipes::emit_from_counts;
@@ -30,6 +29,7 @@ use vtselect_logsql::plan::{
 };
 use vtselect_logsql::value::SECOND;
 use vtselect_runner::query::QuerySession;
+use vtselect_runner::query::result_bytes;
 
 /// Each plan of a request counts against `--storage.maxConcurrentQueries`.
 const MAX_CONCURRENT_PLANS: usize = 96;
@@ -294,7 +294,7 @@ impl LogsqlEngine {
         while let Some(part) = parts.next().await {
             let part = part?;
             add_stats(&mut stats, &part);
-            memory.grow(batched_result_bytes(&part))?;
+            memory.grow(result_bytes(&part))?;
             merged.merge(part);
         }
         merged.finish(plan);
