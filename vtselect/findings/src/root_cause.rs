@@ -1,12 +1,11 @@
 //! Root cause analysis: separates root causes from impacted callers, which are slow or fail only because of what they
 //! call. Names and onset times are not enough to decide this, so a few affected traces of each candidate are inspected.
-//! Failures and delays are judged by `blame`, as in alerts and in the trace view.
+//! Failures are followed by `blame`, as in alerts and in the trace view.
 
-use super::blame::{may_have_timed_out, min_explaining_nanos};
 use super::details::{add_example_details, dominant_value};
 use super::detector::AnomalyCandidate;
 use super::example_traces::ExampleTraces;
-use super::{AnomalyFinding, AnomalySymptom, CallCountIncrease, SpanOperation};
+use super::{AnomalySymptom, CallCountIncrease, SpanOperation};
 use common_model::span::{Span, SpanKind};
 use common_plan::contract::QueryError;
 use common_plan::query::derived::{self, Outcome};
@@ -16,8 +15,12 @@ use std::sync::Arc;
 
 /// A candidate is an impacted caller if other candidates explain this fraction of the spans that its change added.
 const MIN_EXPLAINED_FRACTION: f64 = 0.6;
+/// Descendants explain a slow span if they account for this fraction of its excess duration.
+const MIN_EXCESS_TIME_FRACTION: f64 = 0.5;
 /// An impacted caller is attributed to every root cause that explains this fraction of its spans.
 const MIN_ATTRIBUTED_FRACTION: f64 = 0.2;
+/// Timeouts are rarely shorter, so a slowdown does not explain a span that fails sooner.
+const MIN_TIMEOUT_NANOS: u64 = 100_000_000;
 
 /// Returns the root causes, each with its impacted callers.
 pub(super) fn find_root_causes(
@@ -83,28 +86,24 @@ fn discard_repeated_failures(candidates: &mut Vec<AnomalyCandidate>, traces: &Ex
 /// True if a candidate's spans are slow, or time out, because of the time that they lose in `service` or in the hops
 /// into and out of it.
 pub(super) fn service_explains(service: &str, candidate: &AnomalyCandidate, traces: &ExampleTraces<'_>) -> bool {
-    let finding = &candidate.finding;
-    // A failure has its own cause, unless a call timed out.
-    if finding.symptom == AnomalySymptom::Failing && finding.operation.kind != SpanKind::CLIENT {
-        return false;
-    }
+    let baseline = match candidate.finding.symptom {
+        AnomalySymptom::Slower => candidate.finding.baseline,
+        // A failure has its own cause, unless a call timed out.
+        AnomalySymptom::Failing if candidate.finding.operation.kind == SpanKind::CLIENT => 0.0,
+        _ => return false,
+    };
     let examples = traces.examples(candidate);
     let explained = examples.iter().filter(|span| {
         let waited_for = traces.blocking_descendants(span).into_iter().chain([**span]);
         let time: f64 = waited_for.map(|span| traces.time_attributed_to(service, span)).sum();
-        delay_explains(time, span, finding)
+        (candidate.finding.symptom == AnomalySymptom::Slower || may_have_timed_out(span))
+            && time > MIN_EXCESS_TIME_FRACTION * (span.duration_nanos() as f64 - baseline).max(0.0)
     });
     explained.count() as f64 > MIN_EXPLAINED_FRACTION * candidate.added_share() * examples.len() as f64
 }
 
-/// True if `span` is slow, or has timed out, because of a part that took `nanos`.
-fn delay_explains(nanos: f64, span: &Span, finding: &AnomalyFinding) -> bool {
-    let baseline = match finding.symptom {
-        AnomalySymptom::Slower => finding.baseline,
-        AnomalySymptom::Failing if may_have_timed_out(span) => 0.0,
-        _ => return false,
-    };
-    nanos as i64 >= min_explaining_nanos((span.duration_nanos() as f64 - baseline) as i64)
+pub(super) fn may_have_timed_out(span: &Span) -> bool {
+    span.duration_nanos() >= MIN_TIMEOUT_NANOS
 }
 
 /// Adds the impacted callers to `cause`. Each comes with the fraction of its spans that the cause explains.
@@ -203,11 +202,15 @@ fn explains(
         return (finding.symptom, other_finding.symptom) == (AnomalySymptom::Slower, AnomalySymptom::Failing)
             && is_affected(span);
     }
-    if finding.symptom.is_rejection() && other_finding.symptom.is_rejection() {
-        return causes.iter().any(|cause| is_affected(cause));
-    }
     let affected = descendants.iter().filter(|span| is_affected(span));
-    delay_explains(affected.map(|span| span.duration_nanos() as f64).sum(), span, finding)
+    let time = affected.map(|span| span.duration_nanos() as f64).sum::<f64>();
+    let duration = span.duration_nanos() as f64;
+    match (finding.symptom, other_finding.symptom) {
+        (own, other) if own.is_rejection() && other.is_rejection() => causes.iter().any(|cause| is_affected(cause)),
+        (AnomalySymptom::Failing, _) => may_have_timed_out(span) && time > MIN_EXCESS_TIME_FRACTION * duration,
+        (AnomalySymptom::Slower, _) => time > MIN_EXCESS_TIME_FRACTION * (duration - finding.baseline).max(0.0),
+        _ => false,
+    }
 }
 
 /// Folds each repeated-calls anomaly into the root cause that it belongs to: the same calls failing, or their caller

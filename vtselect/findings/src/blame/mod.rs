@@ -12,6 +12,6 @@ mod shared;
 
 pub(crate) use clues::{Clue, ClueKind, MAX_SPREADING_GAP, find_clues};
 pub(crate) use failure::{BlamedTree, SpanResult, follow_failure, is_internal, repeats_status};
-pub(crate) use origin::{Origin, describe_error, may_have_timed_out, min_explaining_nanos};
+pub(crate) use origin::{Origin, describe_error};
 pub(crate) use places::{PlaceLevel, PlaceSample};
 pub(crate) use shared::{SharedCause, find_shared_causes};

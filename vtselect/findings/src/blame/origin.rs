@@ -4,12 +4,10 @@
 use super::failure::{follow_failure, is_internal};
 use crate::AnomalySymptom;
 use crate::example_traces::ExampleTraces;
+use crate::root_cause::may_have_timed_out;
 use common_model::span::{Span, SpanKind};
 use common_plan::query::derived::{self, Outcome};
 use std::collections::BTreeMap;
-
-/// Timeouts are rarely shorter, so a slowdown does not explain a span that fails sooner.
-const MIN_TIMEOUT_NANOS: u64 = 100_000_000;
 
 /// The span in which the harm to one request originates.
 pub(crate) struct Origin<'s> {
@@ -99,15 +97,6 @@ impl<'s> Origin<'s> {
             _ => None,
         }
     }
-}
-
-/// Returns the time that a part of a span must account for to explain the span's excess over its baseline.
-pub(crate) fn min_explaining_nanos(excess: i64) -> i64 {
-    (excess / 2).max(1)
-}
-
-pub(crate) fn may_have_timed_out(span: &Span) -> bool {
-    span.duration_nanos() >= MIN_TIMEOUT_NANOS
 }
 
 fn answer_to<'s>(span: &Span, traces: &ExampleTraces<'s>) -> Option<&'s Span> {

@@ -3,7 +3,6 @@
 
 use super::analysis::AnalyzedTrace;
 use super::queue_waits::QueueWait;
-use crate::blame::min_explaining_nanos;
 use hashbrown::HashMap;
 use std::cmp::Reverse;
 
@@ -160,7 +159,7 @@ pub(super) fn find_loops(trace: &AnalyzedTrace) -> Vec<usize> {
 fn explains(trace: &AnalyzedTrace, cause: &TraceCause, span: usize, excess: i64) -> bool {
     let is_child = trace.outline.spans[cause.span].parent.index() == Some(span);
     is_child
-        && matches!(cause.reason, TraceCauseReason::Repeated { group_index, .. } if trace.call_groups[group_index].total >= min_explaining_nanos(excess))
+        && matches!(cause.reason, TraceCauseReason::Repeated { group_index, .. } if trace.call_groups[group_index].total >= excess / 2)
 }
 
 fn is_anomalous_wait(wait: &QueueWait, request_duration: i64) -> bool {
@@ -195,7 +194,7 @@ fn descend_to_slow_span(trace: &AnalyzedTrace, baseline: &TraceBaseline, start: 
     let mut current = start;
     loop {
         let mut next = None;
-        let mut max_excess = excess(current).map_or(1, min_explaining_nanos);
+        let mut max_excess = excess(current).map_or(1, |excess| (excess / 2).max(1));
         let mut stack = trace.tree.children(current).to_vec();
         while let Some(child) = stack.pop() {
             match excess(child) {
@@ -235,7 +234,7 @@ fn find_slow_repeated_call(
     calls.sort_unstable();
     let (_, _, slowest) = calls
         .chunk_by(|a, b| a.0 == b.0)
-        .find(|same| same.iter().map(|(_, excess, _)| excess).sum::<i64>() >= min_explaining_nanos(parent_excess))?
+        .find(|same| same.iter().map(|(_, excess, _)| excess).sum::<i64>() >= parent_excess / 2)?
         .last()?;
     let span = descend_to_slow_span(trace, baseline, *slowest);
     Some((span, baseline.median(trace, span)?))
