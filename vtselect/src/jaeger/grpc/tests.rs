@@ -326,7 +326,6 @@ async fn downsampled_dependencies_are_flagged_as_estimated_in_metadata() {
         let storage_response = storage_client.get_dependencies(request).await.unwrap();
         assert_eq!(storage_response.get_ref().dependencies[0].call_count, u64::from(weight));
         let v3_response = V3::new(router.clone()).get_dependencies(request).await.unwrap();
-        let request = GetDependenciesRequest { start_time, end_time };
         let v2_response = V2::new(router).get_dependencies(request).await.unwrap();
         let all = [
             storage_response.metadata(),

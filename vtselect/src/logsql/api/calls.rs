@@ -2,7 +2,6 @@
 //! service, or to the caller's span if there is no other.
 
 use axum::extract::{Request, State};
-use axum::response::Response;
 use common_plan::contract::{CaveatReason, QueryError};
 use common_plan::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery};
 use common_plan::query::{QueryResult, QueryShape};
@@ -12,7 +11,7 @@ use utoipa::ToSchema;
 
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlFilterParams};
-use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::error::{LogsqlApiError, LogsqlResponse};
 use crate::logsql::run::LogsqlEngine;
 use vtselect_findings::service_graph_neighborhood;
 use vtselect_logsql::ast::LogsqlQuery;
@@ -92,13 +91,7 @@ struct UnansweredCallsJson<'e> {
     ),
     responses((status = 200, description = "The edges of the graph.", body = ServiceCallsResponse))
 )]
-pub(super) async fn get_service_graph(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
-    respond(&api, request)
-        .await
-        .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
-}
-
-async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {
+pub(super) async fn get_service_graph(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
     let request = LogsqlArgs::from_request(request).await?.into_filter()?.extrapolated();
     let service = request.args.get("service").map(str::to_owned);
     let depth = match request.args.get_u64("depth")? {
@@ -239,7 +232,9 @@ mod tests {
             pool,
         );
         let api = Arc::new(LogsqlApi::new(Arc::new(runner)));
-        let response = get_service_graph(State(api), Request::get("/?query=*").body(Body::empty()).unwrap()).await;
+        let response = get_service_graph(State(api), Request::get("/?query=*").body(Body::empty()).unwrap())
+            .await
+            .unwrap();
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
         let body = String::from_utf8_lossy(&body);
         assert!(body.contains(r#""connection":"from_outside","calls":1,"#), "{body}");

@@ -2,7 +2,6 @@
 //! spans that match the same filter.
 
 use axum::extract::{Request, State};
-use axum::response::Response;
 use common_model::time::TimeRange;
 use common_plan::contract::CaveatReason;
 use common_plan::query::{Column, QueryPlan, QueryShape, SpanField, SpanFilter, field_text};
@@ -13,7 +12,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlFilterParams};
 use super::comparison_sample::ComparisonSample;
-use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::error::{LogsqlApiError, LogsqlResponse};
 use super::findings::with_reader;
 use super::slow;
 use crate::logsql::run::LogsqlEngine;
@@ -118,13 +117,7 @@ pub(super) struct SpanSelection {
     ),
     responses((status = 200, description = "The overrepresented values.", body = DifferencesResponse))
 )]
-pub(super) async fn compare_span_sets(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
-    respond(&api, request)
-        .await
-        .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
-}
-
-async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {
+pub(super) async fn compare_span_sets(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
     let request = LogsqlArgs::from_request(request).await?.into_filter()?.extrapolated();
     let selection = SpanSelection::from_args(&request.args)?;
     let limit = match request.args.get_u64("limit")? {

@@ -7,16 +7,9 @@ use common_plan::contract::QueryError;
 use crate::api_error::{ApiErrorFormat, QueryApiError};
 use vtselect_logsql::exec::{ExecError, json};
 
-/// The format in which an endpoint reports errors.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum LogsqlErrorStyle {
-    /// The message and a line feed.
-    Text,
-    /// Prometheus JSON. Client errors have status 422.
-    Prometheus,
-}
+pub(super) type LogsqlResponse = Result<Response, LogsqlApiError>;
 
-/// The error type of the LogsQL API.
+/// The error type of the LogsQL API. Its body is the message and a line feed.
 pub(super) type LogsqlApiError = QueryApiError<LogsqlTextFormat>;
 
 #[derive(Debug, Clone)]
@@ -29,7 +22,6 @@ impl ApiErrorFormat for LogsqlTextFormat {
     }
 }
 
-/// The body format for [`LogsqlErrorStyle::Prometheus`].
 struct LogsqlPrometheusFormat;
 
 impl ApiErrorFormat for LogsqlPrometheusFormat {
@@ -57,10 +49,8 @@ impl LogsqlApiError {
         failure
     }
 
-    pub(super) fn into_styled_response(mut self, style: LogsqlErrorStyle) -> Response {
-        if style == LogsqlErrorStyle::Text {
-            return self.into_response();
-        }
+    /// Reports the error as Prometheus JSON, in which client errors have status 422.
+    pub(super) fn into_prometheus_response(mut self) -> Response {
         if self.status == StatusCode::BAD_REQUEST {
             self.status = StatusCode::UNPROCESSABLE_ENTITY;
         }

@@ -1,26 +1,19 @@
 //! The `facets` endpoint: the most frequent values of every field.
 
 use axum::extract::{Request, State};
-use axum::response::Response;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
-use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::error::{LogsqlApiError, LogsqlResponse};
 use crate::logsql::run::LogsqlEngine;
 use vtselect_logsql::ast::{LogsqlQuery, Pipe, pipes};
 use vtselect_logsql::exec::{ArcStr, ExecError, RowDemand, json};
 use vtselect_runner::http::ResponseWriter;
 
-pub(super) async fn facets(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
-    respond(&api, request)
-        .await
-        .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
-}
-
-async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {
+pub(super) async fn facets(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
     let mut request = LogsqlArgs::from_request(request).await?.into_query()?;
     let default = pipes::FacetsPipe::default();
     let or_default = |name, default| -> Result<u64, LogsqlApiError> {

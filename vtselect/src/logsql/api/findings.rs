@@ -2,7 +2,6 @@
 //! [`vtselect_findings`] on the spans that match a filter.
 
 use axum::extract::{Request, State};
-use axum::response::Response;
 use common_model::ids::TraceId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
@@ -15,7 +14,7 @@ use std::time::Duration;
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlFilterParams};
 use super::differences::{SpanSelectionParams, filter_with_range, parse_selection};
-use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::error::{LogsqlApiError, LogsqlResponse};
 use super::findings_json::{
     AnomaliesResponse, ChartAnnotationJson, ChartAnnotationsResponse, ErrorGroupsResponse, TimeBreakdownResponse,
     TraceDifferencesResponse, timestamp_string,
@@ -50,7 +49,7 @@ pub(super) async fn respond<A: Send + 'static, R: Serialize + 'static>(
     request: Request,
     parse_args: fn(&LogsqlArgs) -> Result<A, LogsqlApiError>,
     analyze: fn(&AnalysisScope<'_>, A) -> Result<R, ExecError>,
-) -> Response {
+) -> LogsqlResponse {
     let args = LogsqlArgs::from_request(request).await;
     respond_to_args(api, args, parse_args, analyze).await
 }
@@ -61,30 +60,25 @@ pub(super) async fn respond_to_args<A: Send + 'static, R: Serialize + 'static>(
     args: Result<LogsqlArgs, LogsqlApiError>,
     parse_args: fn(&LogsqlArgs) -> Result<A, LogsqlApiError>,
     analyze: fn(&AnalysisScope<'_>, A) -> Result<R, ExecError>,
-) -> Response {
-    let response = async {
-        let request = args?.into_filter()?.extrapolated();
-        let endpoint_args = parse_args(&request.args)?;
-        let now = UnixNanos(request.args.now.max(0).cast_unsigned());
-        let work = move |engine: &LogsqlEngine, query: &LogsqlQuery, out: &mut ResponseWriter| {
-            let base_plan = engine.plan_for_shape(query, QueryShape::Columns)?;
-            let range = bounded_range(base_plan.range, now);
-            with_reader(engine, base_plan, |reader| {
-                let scope = AnalysisScope {
-                    reader,
-                    range,
-                    engine,
-                    query,
-                };
-                let response = analyze(&scope, endpoint_args)?;
-                out.json(&json!(response)).map_err(ExecError::from)
-            })
-        };
-        api.execute_json(&request, None, work).await
+) -> LogsqlResponse {
+    let request = args?.into_filter()?.extrapolated();
+    let endpoint_args = parse_args(&request.args)?;
+    let now = UnixNanos(request.args.now.max(0).cast_unsigned());
+    let work = move |engine: &LogsqlEngine, query: &LogsqlQuery, out: &mut ResponseWriter| {
+        let base_plan = engine.plan_for_shape(query, QueryShape::Columns)?;
+        let range = bounded_range(base_plan.range, now);
+        with_reader(engine, base_plan, |reader| {
+            let scope = AnalysisScope {
+                reader,
+                range,
+                engine,
+                query,
+            };
+            let response = analyze(&scope, endpoint_args)?;
+            out.json(&json!(response)).map_err(ExecError::from)
+        })
     };
-    response
-        .await
-        .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
+    api.execute_json(&request, None, work).await
 }
 
 fn bounded_range(range: TimeRange, now: UnixNanos) -> TimeRange {
@@ -172,7 +166,7 @@ fn parse_choice<T: Copy>(args: &LogsqlArgs, name: &str, choices: &[(&str, T)]) -
     ),
     responses((status = 200, description = "The anomalies.", body = AnomaliesResponse))
 )]
-pub(super) async fn list_anomalies(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
+pub(super) async fn list_anomalies(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
     let parse_args = |args: &LogsqlArgs| {
         parse_choice(
             args,
@@ -201,7 +195,7 @@ pub(super) async fn list_anomalies(State(api): State<Arc<LogsqlApi>>, request: R
     ),
     responses((status = 200, description = "The annotations.", body = ChartAnnotationsResponse))
 )]
-pub(super) async fn list_chart_annotations(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
+pub(super) async fn list_chart_annotations(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
     const MARK_KINDS: [(&str, (bool, bool)); 3] = [
         ("all", (true, true)),
         ("jumps", (true, false)),
@@ -273,7 +267,7 @@ fn mark_kind(symptom: AnomalySymptom) -> Option<&'static str> {
     params(TenantHeaders, LogsqlFilterParams, PartialResponseParam),
     responses((status = 200, description = "The error groups.", body = ErrorGroupsResponse))
 )]
-pub(super) async fn list_error_groups(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
+pub(super) async fn list_error_groups(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
     let parse_args = |_: &LogsqlArgs| Ok(());
     respond(&api, request, parse_args, |&AnalysisScope { reader, range, .. }, ()| {
         let query = ErrorSummaryQuery {
@@ -295,7 +289,7 @@ pub(super) async fn list_error_groups(State(api): State<Arc<LogsqlApi>>, request
     params(TenantHeaders, LogsqlFilterParams, PartialResponseParam, SpanSelectionParams),
     responses((status = 200, description = "The overrepresented values.", body = TraceDifferencesResponse))
 )]
-pub(super) async fn compare_trace_sets(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
+pub(super) async fn compare_trace_sets(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
     respond(
         &api,
         request,
@@ -324,7 +318,7 @@ pub(super) async fn compare_trace_sets(State(api): State<Arc<LogsqlApi>>, reques
     ),
     responses((status = 200, description = "The time per operation.", body = TimeBreakdownResponse))
 )]
-pub(super) async fn get_time_breakdown(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
+pub(super) async fn get_time_breakdown(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
     let parse_args = |args: &LogsqlArgs| {
         let selection = args.get("selection").map(|text| parse_selection(args, text));
         Ok((selection.transpose()?, parse_order(args)?))

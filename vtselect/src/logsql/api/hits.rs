@@ -1,14 +1,13 @@
 //! The `hits` endpoint: the number of rows in each time step, grouped by the values of the given fields.
 
 use axum::extract::{Request, State};
-use axum::response::Response;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
-use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::error::LogsqlResponse;
 use super::window::StepGrid;
 use crate::logsql::run::LogsqlEngine;
 use vtselect_logsql::ast::LogsqlQuery;
@@ -22,13 +21,7 @@ const NO_FIELDS: &str = "{}";
 /// Row counts, keyed by the start of their step.
 type HitsByStep = BTreeMap<i64, u64>;
 
-pub(super) async fn hits(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
-    respond(&api, request)
-        .await
-        .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
-}
-
-async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {
+pub(super) async fn hits(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
     let args = LogsqlArgs::from_request(request).await?;
     let steps = StepGrid::from_args(&args)?;
     let mut request = args.into_step_aligned_query(steps)?;

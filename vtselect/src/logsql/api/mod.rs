@@ -34,9 +34,8 @@ pub(crate) use openapi::analysis_openapi;
 
 use axum::Router;
 use axum::http::Uri;
-use axum::response::Response;
 use axum::routing::{MethodRouter, get};
-use error::{LogsqlApiError, LogsqlErrorStyle};
+use error::LogsqlApiError;
 use std::sync::Arc;
 use vtselect_runner::query::QueryRunner;
 
@@ -90,8 +89,7 @@ impl LogsqlApi {
     }
 }
 
-async fn unknown_path(uri: Uri) -> Response {
+async fn unknown_path(uri: Uri) -> LogsqlApiError {
     let path = format!("{BASE}{}", uri.path());
     LogsqlApiError::bad_request(format!("unsupported path requested: {path:?}"))
-        .into_styled_response(LogsqlErrorStyle::Text)
 }

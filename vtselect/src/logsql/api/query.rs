@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use bytes::Bytes;
 use common_model::span::Span;
 use common_plan::contract::{CancelOnDrop, CaveatReason, QueryContext};
@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlRequest};
 use super::csv::{CsvStyle, CsvWriter};
-use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::error::{LogsqlApiError, LogsqlResponse};
 use super::execute::AdmittedQuery;
 use super::ndjson::NdjsonWriter;
 use crate::logsql::run::LogsqlEngine;
@@ -48,13 +48,7 @@ enum ResponseChunk {
     Failed(LogsqlApiError),
 }
 
-pub(super) async fn query(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
-    respond(api, request)
-        .await
-        .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
-}
-
-async fn respond(api: Arc<LogsqlApi>, request: Request) -> Result<Response, LogsqlApiError> {
+pub(super) async fn query(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
     let mut request = LogsqlArgs::from_request(request).await?.into_query()?;
     apply_limit(&mut request)?;
     if request.args.is_enabled("explain") {

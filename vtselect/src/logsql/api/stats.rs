@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
-use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::error::LogsqlApiError;
 use super::window::StepGrid;
 use crate::logsql::run::LogsqlEngine;
 use vtselect_logsql::ast::{LogsqlQuery, Pipe};
@@ -21,12 +21,12 @@ use vtselect_runner::http::ResponseWriter;
 
 pub(super) async fn instant(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     let response = respond_instant(&api, request).await;
-    response.unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Prometheus))
+    response.unwrap_or_else(LogsqlApiError::into_prometheus_response)
 }
 
 pub(super) async fn range(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     let response = respond_range(&api, request).await;
-    response.unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Prometheus))
+    response.unwrap_or_else(LogsqlApiError::into_prometheus_response)
 }
 
 async fn respond_instant(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {

@@ -9,7 +9,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use axum::http::{HeaderValue, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use bytes::Bytes;
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
@@ -28,7 +28,7 @@ use xxhash_rust::xxh64::xxh64;
 
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
-use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::error::{LogsqlApiError, LogsqlResponse};
 use super::ndjson::NdjsonWriter;
 use crate::logsql::run::{LogsqlEngine, LogsqlRequestContext};
 use vtselect_logsql::ast::{FieldTest, LogsqlFilter, LogsqlQuery, NumberRange, Pipe};
@@ -47,13 +47,7 @@ const LONG_ROUND_PAUSE_FACTOR: u32 = 10;
 /// Maximum number of remembered rows. They take about 40 MB.
 const MAX_SEEN_ROWS: usize = 1 << 20;
 
-pub(super) async fn tail(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
-    respond(&api, request)
-        .await
-        .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
-}
-
-async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {
+pub(super) async fn tail(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
     let request = LogsqlArgs::from_request(request).await?.into_query_without_range()?;
     if !request.query.can_live_tail() {
         let query = &request.query;

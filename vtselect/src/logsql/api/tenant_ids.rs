@@ -1,9 +1,9 @@
 //! `/select/tenant_ids` of VictoriaTraces: the tenants that have spans on the days of a time range.
 
 use super::arguments::LogsqlArgs;
-use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::error::LogsqlResponse;
 use axum::extract::{Request, State};
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use axum::routing::get;
 use axum::{Json, Router};
 use common_model::date::Date;
@@ -35,13 +35,7 @@ pub(crate) fn router(runner: Arc<QueryRunner>) -> Router {
         .with_state(runner)
 }
 
-async fn tenant_ids(State(runner): State<Arc<QueryRunner>>, request: Request) -> Response {
-    respond(&runner, request)
-        .await
-        .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
-}
-
-async fn respond(runner: &QueryRunner, request: Request) -> Result<Response, LogsqlApiError> {
+async fn tenant_ids(State(runner): State<Arc<QueryRunner>>, request: Request) -> LogsqlResponse {
     let principal = request.extensions().get::<Principal>().cloned();
     let names_tenant = TENANT_HEADERS.iter().any(|name| request.headers().contains_key(*name));
     let mut args = LogsqlArgs::from_request(request).await?;

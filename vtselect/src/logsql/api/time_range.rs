@@ -1,21 +1,14 @@
 //! The `query_time_range` endpoint: returns the time range of a query without running it.
 
 use axum::extract::Request;
-use axum::response::Response;
 
 use super::arguments::LogsqlArgs;
-use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::error::LogsqlResponse;
 use super::execute::json_response;
 use common_plan::query::scalar::format_rfc3339_nanos;
 use vtselect_logsql::value::LogsqlTimeRange;
 
-pub(super) async fn query_time_range(request: Request) -> Response {
-    respond(request)
-        .await
-        .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
-}
-
-async fn respond(request: Request) -> Result<Response, LogsqlApiError> {
+pub(super) async fn query_time_range(request: Request) -> LogsqlResponse {
     let request = LogsqlArgs::from_request(request).await?.into_query_without_range()?;
     let query_range = request.query.time_range();
     let has_filter = query_range != LogsqlTimeRange::ALL;

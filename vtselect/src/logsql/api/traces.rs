@@ -2,7 +2,6 @@
 //! nodes summarize the traces, so their spans are not transferred.
 
 use axum::extract::{Request, State};
-use axum::response::Response;
 use common_plan::contract::CaveatReason;
 use common_plan::contract::PlanHints;
 use common_plan::query::traces::{SpanCounts, SummariesQuery, TraceSummary};
@@ -16,7 +15,7 @@ use utoipa::ToSchema;
 
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlFilterParams, LogsqlRequest};
-use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::error::{LogsqlApiError, LogsqlResponse};
 use super::pagination::{MAX_LISTED_TRACES, TraceListCursor};
 use crate::logsql::run::LogsqlEngine;
 use vtselect_logsql::ast::LogsqlQuery;
@@ -45,13 +44,7 @@ const DEFAULT_LIMIT: usize = 50;
     ),
     responses((status = 200, description = "One page of traces.", body = TraceListPage))
 )]
-pub(super) async fn list_traces(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
-    respond(&api, request)
-        .await
-        .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
-}
-
-async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {
+pub(super) async fn list_traces(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
     let mut request = LogsqlArgs::from_request(request).await?.into_filter()?;
     request.result_kind = ResultKind::Traces;
     let params = TraceListParams::from_request(&request)?;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
-use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::error::{LogsqlApiError, LogsqlResponse};
 use crate::logsql::run::LogsqlEngine;
 use vtselect_logsql::ast::{FieldTest, LogsqlFilter, LogsqlQuery, Pipe, pipes};
 use vtselect_logsql::exec::{ArcStr, ExecError, RowDemand, json};
@@ -27,15 +27,10 @@ type ValueHits = (ArcStr, u64);
 macro_rules! handlers {
     ($($(#[$doc:meta])* $name:ident($call:ident) $kind:expr;)+) => {$(
         $(#[$doc])*
-        pub(super) async fn $name(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
-            let response = match LogsqlArgs::from_request(request).await {
-                Ok($call) => match $kind {
-                    Ok(kind) => respond(&api, $call, kind).await,
-                    Err(error) => Err(error),
-                },
-                Err(error) => Err(error),
-            };
-            response.unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
+        pub(super) async fn $name(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
+            let $call = LogsqlArgs::from_request(request).await?;
+            let kind = $kind?;
+            respond(&api, $call, kind).await
         }
     )+};
 }

@@ -1,7 +1,6 @@
 //! The `verdict` endpoint, which tells whether a new version of a service is worse than its baseline.
 
 use axum::extract::{Request, State};
-use axum::response::Response;
 use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +8,7 @@ use utoipa::ToSchema;
 
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlFilterParams};
-use super::error::LogsqlApiError;
+use super::error::{LogsqlApiError, LogsqlResponse};
 use super::findings::respond_to_args;
 use super::findings_json::timestamp_string;
 use vtselect_findings::{ComparedVersion, MeasureComparison, VersionQuery, VersionReport};
@@ -103,7 +102,7 @@ struct MeasureComparisonJson {
     ),
     responses((status = 200, description = "The verdict.", body = VerdictResponse))
 )]
-pub(super) async fn compare_versions(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
+pub(super) async fn compare_versions(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
     let args = read_args(request).await;
     respond_to_args(&api, args, parse_query, |scope, query| {
         let report = vtselect_findings::compare_versions(scope.reader, scope.range, &query)?;
