@@ -4,7 +4,6 @@ use crate::CliError;
 use crate::connection::NodeHttpClient;
 use crate::escaped_output::print_status;
 use crate::requests::{self, NodeRequestError};
-use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
 
 /// Nodes that ask at the same moment may all be refused, so each waits for a random time. Its limit grows with the wait,
@@ -32,7 +31,7 @@ pub(crate) async fn run(client: &NodeHttpClient, addrs: &[String], wait: Duratio
             printed = reason;
         }
         let limit = (started.elapsed() / 4).clamp(MIN_DELAY_LIMIT, MAX_DELAY_LIMIT);
-        let delay = RandomState::new().hash_one(Instant::now()) % limit.as_millis() as u64;
+        let delay = rand::random::<u64>() % limit.as_millis() as u64;
         tokio::time::sleep(Duration::from_millis(delay)).await;
     }
 }

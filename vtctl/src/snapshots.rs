@@ -10,8 +10,6 @@ use futures::future::join_all;
 use hyper::Method;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::io::{self, Read as _};
 use std::time::Duration;
 
 /// Timeout of a request to one member, which has to sync its disk.
@@ -139,8 +137,6 @@ pub(crate) enum SnapshotCommandError {
     Request(#[from] NodeRequestError),
     #[error("unexpected response from the storage node: {0}")]
     InvalidResponse(#[from] serde_json::Error),
-    #[error("cannot generate a random backup id: {0}")]
-    Random(io::Error),
     #[error("cannot create a snapshot on every storage node: {0}")]
     MemberFailed(String),
     #[error(
@@ -192,7 +188,7 @@ pub(crate) async fn create_for_backup(
     client: &NodeHttpClient,
     members: &[MemberAddress],
 ) -> Result<String, SnapshotCommandError> {
-    let id = random_backup_id().map_err(SnapshotCommandError::Random)?;
+    let id = random_backup_id();
     let name = format!("{BACKUP_SNAPSHOT_PREFIX}{id}");
     let send = async |members: &[MemberAddress], call: SnapshotCall<'_>| send_to_all(client, members, call).await;
     let report = create(&name, members, send).await?;
@@ -241,7 +237,7 @@ async fn create_once(
     members: &[MemberAddress],
     send: &impl AsyncFn(&[MemberAddress], SnapshotCall<'_>) -> MemberResponses,
 ) -> Result<SnapshotReport, SnapshotCommandError> {
-    let id = random_backup_id().map_err(SnapshotCommandError::Random)?;
+    let id = random_backup_id();
     let prepared = send(members, SnapshotCall::Prepare { name, backup_id: &id }).await;
     let (ready, mut responses): (MemberResponses, MemberResponses) =
         prepared.into_iter().partition(|(_, response)| response.is_ok());
@@ -254,10 +250,8 @@ async fn create_once(
     })
 }
 
-fn random_backup_id() -> io::Result<String> {
-    let mut bytes = [0; 8];
-    File::open("/dev/urandom")?.read_exact(&mut bytes)?;
-    Ok(format!("{:016x}", u64::from_be_bytes(bytes)))
+fn random_backup_id() -> String {
+    format!("{:016x}", rand::random::<u64>())
 }
 
 async fn send_to_all(client: &NodeHttpClient, members: &[MemberAddress], call: SnapshotCall<'_>) -> MemberResponses {

@@ -7,7 +7,6 @@
 //!
 //! `lifecycle::tiering::marker` and `backups::marker` store the markers.
 
-use crate::lifecycle::random_u64;
 use serde::{Deserialize, Serialize};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -39,7 +38,7 @@ impl Lease {
     pub(crate) fn for_directory(directory: &Path, period: Duration) -> Self {
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname");
         Self {
-            holder: holder_id(directory).unwrap_or_else(random_u64),
+            holder: holder_id(directory).unwrap_or_else(rand::random),
             host: host.map_or_else(|_| "an unknown host".to_owned(), |name| name.trim().to_owned()),
             renewals: 0,
             period_ms: u64::try_from(period.as_millis()).unwrap_or(u64::MAX),

@@ -32,7 +32,7 @@ pub fn commit() -> &'static str {
     COMMIT.get().copied().unwrap_or("unknown")
 }
 
-/// Returns what `--version` prints after the name of the binary, such as `0.5.0 (1a2b3c4d)`.
+/// Returns what `--version` prints after the name of the binary, such as `0.8.0 (1a2b3c4d)`.
 pub fn with_commit() -> String {
     format!("{} ({})", env!("CARGO_PKG_VERSION"), commit())
 }

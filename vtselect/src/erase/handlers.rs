@@ -23,7 +23,6 @@ use common_server::api::erasure::{
 };
 use common_server::audit::AuditContext;
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -262,7 +261,7 @@ impl EraseApi {
         }
         let now = UnixNanos::now();
         let request = ErasureRequest {
-            id: ErasureId(RandomState::new().hash_one(now.0)),
+            id: ErasureId(rand::random()),
             tenant: caller.tenant,
             target: selection.list.target().clone(),
             user: caller.identity.user.as_deref().map(str::to_owned),

@@ -16,10 +16,8 @@ use common_plan::contract::SpanSource;
 use common_server::api::federation::FEDERATION_STATUS_PATH;
 use common_server::http::count_requests;
 use common_server::rpc::{RemoteClusterView, StorageNodesConfig};
-use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
-use std::time::SystemTime;
 use vtselect_runner::http::track_body_memory;
 use vtselect_runner::query::QueryRunner;
 use vtselect_runner::query::federation::{
@@ -45,7 +43,7 @@ impl FederationService {
         let cluster = Arc::new(OnceLock::<Arc<RemoteClusterView>>::new());
         // One process owns a standalone store, so an id of the process identifies it. A stored id would be shared by
         // all clones of a volume.
-        let process_id = format!("{:016x}", RandomState::new().hash_one(SystemTime::now()));
+        let process_id = format!("{:016x}", rand::random::<u64>());
         let own_cluster = cluster.clone();
         let deployment_id = Box::new(move || match own_cluster.get() {
             Some(view) => view.state().map(|state| state.cluster.to_string()),

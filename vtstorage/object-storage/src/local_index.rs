@@ -5,7 +5,6 @@
 use super::client::BucketClient;
 use super::error::BucketError;
 use super::format::{ObjectEntry, ObjectPiece, RunDescriptor, RunManifest};
-use super::paths;
 use bytes::Bytes;
 use std::collections::HashSet;
 use std::fs::{self, File};
@@ -135,7 +134,7 @@ impl LocalRunIndex {
 
 /// Writes a temporary file and renames it, so that no reader sees a partial file.
 fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), BucketError> {
-    let temp_path = path.with_extension(format!("{:x}", paths::random()));
+    let temp_path = path.with_extension(format!("{:x}", rand::random::<u64>()));
     let stored = fs::write(&temp_path, bytes).and_then(|()| fs::rename(&temp_path, path));
     ignore_not_found(stored).map_err(|error| {
         // Remove the temporary file, because the disk may be full.

@@ -3,7 +3,6 @@
 
 use super::error::BucketError;
 use common_model::date::Date;
-use std::hash::{BuildHasher as _, RandomState};
 
 pub(super) const SPANS_KIND: &str = "spans";
 pub(super) const MANIFEST_KIND: &str = "manifest";
@@ -25,13 +24,9 @@ impl WriterIdentity {
             "{}/{}-{:016x}.{kind}",
             folder(&self.owner, day)?,
             self.generation,
-            random()
+            rand::random::<u64>()
         ))
     }
-}
-
-pub(super) fn random() -> u64 {
-    RandomState::new().hash_one(std::time::SystemTime::now())
 }
 
 /// Extracts the owner from an object name.

@@ -225,7 +225,7 @@ impl ClusterCore {
     pub(super) async fn request_forced_recovery(&self) -> io::Result<()> {
         if self.identity.current().is_provisional() {
             // The other nodes recognize the new group by its descent from the cluster id, so that must not change later.
-            let cluster = ClusterId(identity::random_u128()?);
+            let cluster = ClusterId(rand::random());
             self.identity.set_final_cluster(cluster).await?;
         }
         let own_group = self.identity.raft_group();

@@ -4,8 +4,7 @@ use super::backup::BackupIdentity;
 use super::disk::{self, MetaBatch, MetaDisk, MetaFamily, RocksDisk};
 use common_cluster::{ClusterId, NewMember, NodeId};
 use serde::{Deserialize, Serialize};
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -102,7 +101,7 @@ impl IdentityStore {
         let record = match loaded {
             Some(record) => record,
             None => {
-                let record = IdentityRecord::new(NodeId(random_u128()? as u64));
+                let record = IdentityRecord::new(NodeId(rand::random()));
                 write(&*disk, &record).await?;
                 record
             }
@@ -245,13 +244,6 @@ impl IdentityStore {
 
 fn wrong_cluster_error(own_cluster: ClusterId, other: ClusterId) -> io::Error {
     io::Error::other(format!("the data belongs to cluster {own_cluster}, not to {other}"))
-}
-
-/// Returns 128 random bits.
-pub(crate) fn random_u128() -> io::Result<u128> {
-    let mut bytes = [0; 16];
-    File::open("/dev/urandom")?.read_exact(&mut bytes)?;
-    Ok(u128::from_be_bytes(bytes))
 }
 
 fn read(disk: &dyn MetaDisk) -> io::Result<Option<IdentityRecord>> {

@@ -5,7 +5,6 @@ use super::error::BackupError;
 use super::format::{BackedUpNode, BackupRecord, NodeManifest, ObjectName};
 use super::location::BackupCatalog;
 use super::service::BackupService;
-use crate::lifecycle::random_u64;
 use common_cluster::{ClusterCommand, FeatureLevel, LossRegistry};
 use common_model::time::UnixNanos;
 use common_plan::query::natural_order::compare_natural;
@@ -25,7 +24,7 @@ impl BackupService {
         let id = match failed {
             // A retry keeps the objects that the failed attempt has uploaded, unless it would have to replace one.
             Some(failed) if !has_damaged_uploads(&location.catalog().await?, &failed.id) => failed.id.clone(),
-            _ => format!("{:016x}", random_u64()),
+            _ => format!("{:016x}", rand::random::<u64>()),
         };
         self.record_begun_backup(&deployment).await?;
         // A restore of this backup needs the copies of the requests that are still in progress.

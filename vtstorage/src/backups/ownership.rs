@@ -9,7 +9,6 @@ use super::error::BackupError;
 use super::marker::{DeploymentMarker, LeaseAcquisition, MAX_MARKER_ATTEMPTS};
 use super::service::BackupService;
 use crate::job::BackgroundJob;
-use crate::lifecycle::random_u64;
 use crate::ownership::{Lease, MARKER_READS_PER_PERIOD};
 use common_base::backoff::Backoff;
 use common_cluster::{BackupOwner, BackupOwnerChange, ClusterCommand, ClusterState};
@@ -124,7 +123,7 @@ impl BackupService {
             if !needs_job {
                 return Ok((deployment, marker.version));
             }
-            if self.renew_lease(&owner, marker, random_u64()).await? && purpose == OwnershipPurpose::StartJob {
+            if self.renew_lease(&owner, marker, rand::random()).await? && purpose == OwnershipPurpose::StartJob {
                 purpose = OwnershipPurpose::Write;
             }
         }
@@ -187,7 +186,7 @@ impl BackupService {
     async fn acquire_lease(&self, owner: &BackupOwner, mut marker: DeploymentMarker) -> Result<bool, BackupError> {
         let acquisition = LeaseAcquisition {
             replaced_job: marker.job,
-            job: random_u64(),
+            job: rand::random(),
             newest_backup_unix_ms: self.newest_backup_unix_ms(&owner.deployment).await?,
             acquired_unix_ms: UnixNanos::now().0 / 1_000_000,
         };
@@ -222,7 +221,7 @@ impl BackupService {
     /// Handles a marker whose job this deployment does not know. Usually this deployment is the copy. But if the other
     /// one acquired the lease while this one was down, this one may be the original, and must not lose its backups.
     async fn resolve_fork(&self, owner: &BackupOwner, mut marker: DeploymentMarker) -> Result<(), BackupError> {
-        let new_id = format!("{:016x}", random_u64());
+        let new_id = format!("{:016x}", rand::random::<u64>());
         if marker.successor.is_some() {
             return self.rename(owner, new_id).await;
         }
@@ -246,7 +245,7 @@ impl BackupService {
         if is_original && marker.job == Some(displacement.job) {
             // The clone has not used the id yet, so the original can take it back.
             marker.acquisitions.pop();
-            self.renew_lease(owner, marker, random_u64()).await?;
+            self.renew_lease(owner, marker, rand::random()).await?;
             return Ok(());
         }
         let Some(shared_until_unix_ms) = displacement.newest_backup_unix_ms else {

@@ -2,7 +2,6 @@
 //! that is no longer polled is canceled, so killing `vtctl` stops its work.
 
 use super::error::BackupError;
-use crate::lifecycle::random_u64;
 use common_base::error_code::ErrorCode;
 use common_server::api::backups::{BackupTaskId, BackupTaskStatus};
 use parking_lot::Mutex;
@@ -82,7 +81,7 @@ impl BackupTasks {
         T: Serialize,
         F: Future<Output = Result<T, BackupError>> + Send + 'static,
     {
-        let id = format!("{:016x}", random_u64());
+        let id = format!("{:016x}", rand::random::<u64>());
         let task = Arc::<BackupTask>::default();
         let mut tasks = self.tasks.lock();
         if tasks.values().filter(|task| task.outcome.borrow().is_none()).count() >= MAX_RUNNING_TASKS {

@@ -39,5 +39,5 @@ pub use revocations::StoredRevocations;
 pub use services::LifecycleServices;
 pub(crate) use tenants::{ClusterSpanTotals, TenantPolicyService, TenantsApiDoc, quota_warnings};
 pub use tiering::{ConfiguredBucket, TieringConfig, TieringService};
-pub(crate) use tiering::{TieringApiDoc, load_store_name, random_u64};
+pub(crate) use tiering::{TieringApiDoc, load_store_name};
 pub(crate) use trash_period::{describe_recovery_after_trash, trash_period, trash_period_for_display};

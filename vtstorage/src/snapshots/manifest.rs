@@ -1,12 +1,12 @@
 //! The manifest that describes a snapshot.
 
 use super::{MANIFEST_FILE, SnapshotName};
+use common_base::atomic_file;
 use common_cluster::{ClusterState, ErasureId, ErasureRecord, ErasureStage};
 use common_server::api::snapshots::SnapshotInfo;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::{self, Write};
+use std::io;
 use std::path::Path;
 
 const FORMAT_VERSION: u32 = 1;
@@ -79,10 +79,7 @@ impl SnapshotManifest {
 
     /// Writes the manifest. It is durable when this returns.
     pub(super) fn write(&self, directory: &Path) -> io::Result<()> {
-        let mut file = File::create(directory.join(MANIFEST_FILE))?;
-        file.write_all(&serde_json::to_vec(self)?)?;
-        file.sync_all()?;
-        File::open(directory)?.sync_all()
+        atomic_file::write(&directory.join(MANIFEST_FILE), &serde_json::to_vec(self)?)
     }
 }
 

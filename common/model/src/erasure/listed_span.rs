@@ -49,7 +49,7 @@ impl ListedSpan {
     }
 
     /// Returns the identities of the spans of one trace, in their order. They have an ending only where it is needed,
-    /// because earlier releases cannot read it.
+    /// because release 0.7.0 cannot read it.
     pub fn for_trace(spans: &[Span]) -> Vec<Self> {
         let mut counts: BTreeMap<Self, usize> = BTreeMap::new();
         for span in spans {

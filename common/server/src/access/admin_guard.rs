@@ -8,6 +8,7 @@ use super::admin_token::{
 };
 use super::cluster_secrets::ClusterSecrets;
 use super::rejection::AuthRejection;
+use super::sessions::now;
 use crate::audit::AuditContext;
 use crate::original_uri::original_uri;
 use axum::body::{Body, to_bytes};
@@ -23,7 +24,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use subtle::ConstantTimeEq as _;
 
 /// Maximum body size of a signed admin request, in bytes.
@@ -264,13 +265,6 @@ fn is_fresh(token: &AdminToken, presented: &str) -> bool {
                 .ct_eq(presented.as_bytes())
                 .into()
     })
-}
-
-fn now() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default()
-        .as_secs()
 }
 
 /// Creates the directory if necessary. True if it exists and no other user can write to it.

@@ -107,7 +107,7 @@ impl RequestedScope {
     }
 }
 
-/// Released clients rely on both meanings: Tempo's API splits every name, and the other APIs accept names with a `|`.
+/// Clients rely on both meanings: Tempo's API splits every name, and the other APIs accept names with a `|`.
 fn ambiguous_name_at(path: &str) -> AmbiguousName {
     let is_tempo_api = path.starts_with("/select/tempo/") || path.starts_with("/tempopb.StreamingQuerier/");
     if is_tempo_api && path != MCP_TEMPO_PATH {

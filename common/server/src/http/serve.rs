@@ -13,7 +13,6 @@ use hyper::body::{Body as _, Incoming};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -258,7 +257,6 @@ impl HttpServer {
 /// Adds up to 10% of jitter in either direction, so that clients that connected together, as after a restart, do not
 /// all reconnect together.
 fn with_jitter(age: Duration) -> Duration {
-    let random = RandomState::new().build_hasher().finish() % 1_000;
-    age.checked_mul(900 + u32::try_from(random / 5).unwrap_or_default())
+    age.checked_mul(rand::random_range(900..1_100))
         .map_or(age, |age| age / 1_000)
 }

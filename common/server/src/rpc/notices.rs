@@ -4,8 +4,6 @@
 use common_cluster::{ClusterView, InsertNodeNotice, MemberState, StorageNode};
 use futures::future::join_all;
 use prost::Message;
-use std::collections::hash_map::RandomState;
-use std::hash::{BuildHasher as _, Hasher as _};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -34,7 +32,7 @@ pub struct NoticeExchange {
 
 impl NoticeExchange {
     pub fn new(view: Arc<dyn ClusterView>, topic: NoticeTopic) -> Self {
-        let sender_id = RandomState::new().build_hasher().finish();
+        let sender_id = rand::random::<u64>();
         Self { view, topic, sender_id }
     }
 

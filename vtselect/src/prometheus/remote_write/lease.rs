@@ -4,8 +4,6 @@
 use common_cluster::{ClusterView, RemoteWriteLease};
 use common_plan::contract::WriteError;
 use parking_lot::Mutex;
-use std::collections::hash_map::RandomState;
-use std::hash::{BuildHasher as _, Hasher as _};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -61,7 +59,7 @@ enum LeaseRequestError {
 
 impl RemoteWriteLeaseClient {
     pub(super) fn new(view: Arc<dyn ClusterView>) -> Self {
-        let holder_id = RandomState::new().build_hasher().finish().max(1);
+        let holder_id = rand::random::<u64>().max(1);
         Self {
             view,
             holder_id,

@@ -158,7 +158,7 @@ async fn begin_bootstrap(core: &ClusterCore, members: Vec<NewMember>, standalone
         standalone.is_none_or(|node| node == core.id()),
         "only that node makes the cluster"
     );
-    let cluster = ClusterId(super::identity::random_u128()?);
+    let cluster = ClusterId(rand::random());
     core.identity.set_cluster(cluster, Some(members)).await?;
     tracing::info!(%cluster, "this node is bootstrapping a new cluster with its peers");
     Ok(())

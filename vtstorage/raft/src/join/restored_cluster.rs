@@ -9,7 +9,6 @@ use super::probe::PeerProbeResults;
 use super::{DISCOVERY_INTERVAL, JoinWaitLogger, PeerDiscovery, describe_missing_members, locate_moved_members};
 use crate::core::ClusterCore;
 use crate::duplicates::duplicate_node_message;
-use crate::identity::random_u128;
 use crate::member_probe;
 use crate::moved_members::pre_restore_addr;
 use crate::peer::{NodeIntroduction, PeerConnector};
@@ -43,7 +42,7 @@ async fn commit_cluster_id(core: &ClusterCore, provisional: ClusterId) -> io::Re
             // A forced recovery has chosen the id already.
             let cluster = match core.identity.cluster() {
                 Some(cluster) if cluster != provisional => cluster,
-                _ => ClusterId(random_u128()?),
+                _ => ClusterId(rand::random()),
             };
             let command = ClusterCommand::AssignClusterId { provisional, cluster };
             if let Err(error) = core.proposer.propose(command).await {

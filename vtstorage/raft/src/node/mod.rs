@@ -9,7 +9,7 @@ use super::core::{APPLY_TIMEOUT, ClusterCore, LocalNodeInfo, LocalStore, Rebalan
 use super::disk::{self, MetaDisk};
 use super::duplicates;
 use super::forced_recovery;
-use super::identity::{IdentityStore, random_u128};
+use super::identity::IdentityStore;
 use super::join::{self, PeerDiscovery};
 use super::log_positions::{self, LogPositionTracker};
 use super::member_probe::reachable_members;
@@ -93,7 +93,7 @@ impl ClusterNode {
         };
         let core = Arc::new(ClusterCore {
             info: params.info,
-            process: random_u128()? as u64,
+            process: rand::random(),
             restarted: identity.cluster().is_some(),
             switched_raft_group,
             split_brain_peer: Default::default(),

@@ -1,7 +1,6 @@
 //! Leader task that generates the members' key, and makes it mandatory once all members have it.
 
 use crate::core::ClusterCore;
-use crate::identity::random_u128;
 use common_cluster::{ClusterCommand, ClusterState, MembersKey, MembersKeyState};
 
 /// Returns the next command for the members' key, if one is due.
@@ -12,8 +11,7 @@ pub(super) fn next_command(core: &ClusterCore, state: &ClusterState) -> Option<C
         enforced: is_required,
     }) = &state.members_key
     else {
-        // If no random numbers are available, try again in the next round.
-        let key = MembersKey::new(random_u128().ok()?);
+        let key = MembersKey::new(rand::random());
         return Some(ClusterCommand::ShareKey { key, enforced: false });
     };
     // Wait for members that are down too: one may return without the key and be needed for a quorum.

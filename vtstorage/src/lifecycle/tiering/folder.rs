@@ -12,7 +12,6 @@ use super::{POLL_INTERVAL, TieringError, TieringService};
 use crate::snapshots::STORE_NAME_FILE;
 use common_cluster::{ErasureStage, RecoveryChange, TieringChange, TieringFolder, TieringState};
 use futures::future::BoxFuture;
-use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::Duration;
@@ -40,13 +39,9 @@ impl OwnedFolder {
     pub(super) fn next_job(&self) -> JobId {
         JobId {
             generation: self.snapshot.tiering.generation + 1,
-            token: random_u64(),
+            token: rand::random(),
         }
     }
-}
-
-pub(crate) fn random_u64() -> u64 {
-    RandomState::new().hash_one(std::time::SystemTime::now())
 }
 
 /// Reads the name of a standalone store. If it has none, creates one if `create_if_missing` is true, and otherwise
@@ -61,7 +56,7 @@ pub(crate) fn load_store_name(directory: &Path, create_if_missing: bool) -> io::
     if !existing.is_empty() || !create_if_missing {
         return Ok(existing);
     }
-    let name = format!("{:016x}", random_u64());
+    let name = format!("{:016x}", rand::random::<u64>());
     let mut file = std::fs::File::create(&path).map_err(with_path)?;
     let written = file.write_all(name.as_bytes()).and_then(|()| file.sync_all());
     // The store's objects in the bucket are found by this name.
@@ -75,7 +70,7 @@ pub(crate) fn load_store_name(directory: &Path, create_if_missing: bool) -> io::
 pub(super) fn new_folder(bucket: &BucketStore, snapshot: &TieringSnapshot) -> TieringFolder {
     TieringFolder {
         url: bucket.url().to_owned(),
-        name: format!("{}-{:016x}", snapshot.context.today, random_u64()),
+        name: format!("{}-{:016x}", snapshot.context.today, rand::random::<u64>()),
         store: snapshot.store.clone(),
     }
 }

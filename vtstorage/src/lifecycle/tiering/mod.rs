@@ -48,7 +48,7 @@ mod tests;
 mod upload;
 
 pub use config::TieringConfig;
-pub(crate) use folder::{load_store_name, random_u64};
+pub(crate) use folder::load_store_name;
 pub(crate) use report::TieringApiDoc;
 
 use super::closing_gate::ClosingGate;

@@ -2,14 +2,12 @@
 
 use super::BlockTransform;
 use super::number::MathNumber;
-use super::random::SamplingRng;
 use crate::ast::pipes::{self, MathExpr, MathFunc};
 use crate::exec::{ArcStr, RowBlock};
 
 pub(super) struct MathExec {
     args: pipes::MathPipe,
     now: i64,
-    random: SamplingRng,
 }
 
 impl MathExec {
@@ -18,7 +16,6 @@ impl MathExec {
         Self {
             args: args.clone(),
             now,
-            random: SamplingRng::new(),
         }
     }
 }
@@ -26,11 +23,7 @@ impl MathExec {
 impl BlockTransform for MathExec {
     fn apply(&mut self, rows: &mut RowBlock) {
         for entry in &self.args.entries {
-            let mut evaluator = MathEvaluator {
-                rows,
-                now: self.now,
-                random: &mut self.random,
-            };
+            let evaluator = MathEvaluator { rows, now: self.now };
             let numbers = evaluator.evaluate(&entry.expr);
             let values = numbers.into_iter().map(|number| ArcStr::from(number.to_string()));
             let values = values.collect();
@@ -43,11 +36,10 @@ impl BlockTransform for MathExec {
 struct MathEvaluator<'a> {
     rows: &'a RowBlock,
     now: i64,
-    random: &'a mut SamplingRng,
 }
 
 impl MathEvaluator<'_> {
-    fn evaluate(&mut self, expr: &MathExpr) -> Vec<MathNumber> {
+    fn evaluate(&self, expr: &MathExpr) -> Vec<MathNumber> {
         match expr {
             MathExpr::Number(nearest, text) => vec![MathNumber::from_parsed(*nearest, text); self.rows.len()],
             MathExpr::Field(name) => self.evaluate_field(name),
@@ -80,12 +72,12 @@ impl MathEvaluator<'_> {
         numbers
     }
 
-    fn evaluate_call(&mut self, func: MathFunc, arguments: &[MathExpr]) -> Vec<MathNumber> {
+    fn evaluate_call(&self, func: MathFunc, arguments: &[MathExpr]) -> Vec<MathNumber> {
         let mut arguments: Vec<Vec<MathNumber>> = arguments.iter().map(|argument| self.evaluate(argument)).collect();
         let len = self.rows.len();
         match func {
             MathFunc::Now => return vec![MathNumber::from_integer(self.now.into()); len],
-            MathFunc::Rand => return (0..len).map(|_| MathNumber::Float(self.random.next_f64())).collect(),
+            MathFunc::Rand => return (0..len).map(|_| MathNumber::Float(rand::random())).collect(),
             _ => {}
         }
         let rest = arguments.split_off(arguments.len().min(1));

@@ -32,7 +32,6 @@ mod offset;
 mod overwrite;
 mod pack;
 mod per_block;
-mod random;
 mod replace;
 mod running_stats;
 mod sample;

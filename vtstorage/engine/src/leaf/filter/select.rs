@@ -3,7 +3,7 @@
 
 use super::field::FieldPredicate;
 use super::picker::RowPicker;
-use super::string::{format_decimal, format_hex};
+use super::string::format_hex;
 use super::value::{IdPredicate, IntPredicate, StringPredicateRef, ValuePredicate};
 use common_model::invariant::DebugUnwrap;
 use hashbrown::HashSet;
@@ -262,14 +262,13 @@ fn select_ints(ints: &IntColumn<'_>, predicate: IntPredicate<'_>, picker: &RowPi
         }
         IntPredicate::OneOf(allowed) => ints.pick(picker, |int| allowed.binary_search(&int).is_ok()),
         IntPredicate::Text(text, zero) => {
-            let mut buffer = [0; 20];
+            let mut buffer = itoa::Buffer::new();
             picker.where_index(ints.numbers.len(), |i| {
                 let number = ints.numbers.get(i).debug_unwrap_or_default();
-                let negative = ints.signed && number.cast_signed() < 0;
-                let magnitude = if negative { number.wrapping_neg() } else { number };
                 match zero {
                     Some(zero) if number == 0 => zero,
-                    _ => text.matches(format_decimal(magnitude, negative, &mut buffer)),
+                    _ if ints.signed => text.matches(buffer.format(number.cast_signed()).as_bytes()),
+                    _ => text.matches(buffer.format(number).as_bytes()),
                 }
             })
         }

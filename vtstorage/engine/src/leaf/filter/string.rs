@@ -167,26 +167,6 @@ fn double_bits(value: f64) -> u64 {
     }
 }
 
-/// Writes the decimal digits of `magnitude`, with a sign if `negative`, to the end of `buffer` and returns them.
-pub(super) fn format_decimal(mut magnitude: u64, negative: bool, buffer: &mut [u8; 20]) -> &[u8] {
-    let mut start = buffer.len();
-    for byte in buffer.iter_mut().rev() {
-        *byte = b'0' + (magnitude % 10) as u8;
-        start -= 1;
-        magnitude /= 10;
-        if magnitude == 0 {
-            break;
-        }
-    }
-    if negative {
-        start = start.saturating_sub(1);
-        if let Some(sign) = buffer.get_mut(start) {
-            *sign = b'-';
-        }
-    }
-    buffer.get(start..).debug_unwrap_or_default()
-}
-
 /// Writes the lowercase hexadecimal digits of `bytes` to the start of `buffer` and returns them.
 pub(in crate::leaf) fn format_hex<'a>(bytes: &[u8], buffer: &'a mut [u8; 32]) -> &'a [u8] {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
@@ -201,20 +181,9 @@ pub(in crate::leaf) fn format_hex<'a>(bytes: &[u8], buffer: &'a mut [u8; 32]) ->
 
 /// Returns the id that is formatted exactly as `text`.
 pub(super) fn canonical_id<const N: usize>(text: &str) -> Option<[u8; N]> {
-    let digit = |byte: u8| match byte {
-        b'0'..=b'9' => Some(byte - b'0'),
-        b'a'..=b'f' => Some(byte - b'a' + 10),
-        _ => None,
-    };
     let mut id = [0; N];
-    if text.len() != 2 * N {
-        return None;
-    }
-    for (byte, pair) in id.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
-        let [high, low] = pair else { return None };
-        *byte = digit(*high)? << 4 | digit(*low)?;
-    }
-    Some(id)
+    hex::decode_to_slice(text, &mut id).ok()?;
+    (!text.bytes().any(|byte| byte.is_ascii_uppercase())).then_some(id)
 }
 
 #[cfg(test)]
@@ -222,20 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn number_formatting_matches_the_standard_library() {
-        let mut buffer = [0; 20];
-        for number in [0, 1, 9, 10, 1_234_567, u64::MAX] {
-            assert_eq!(
-                format_decimal(number, false, &mut buffer),
-                number.to_string().as_bytes()
-            );
-        }
-        for number in [-1, -10, i64::MIN] {
-            assert_eq!(
-                format_decimal(number.unsigned_abs(), true, &mut buffer),
-                number.to_string().as_bytes()
-            );
-        }
+    fn ids_have_one_canonical_form() {
         let id = [0, 1, 0xab, 0xff, 5, 6, 7, 8];
         let text = "0001abff05060708";
         assert_eq!(format_hex(&id, &mut [0; 32]), text.as_bytes());

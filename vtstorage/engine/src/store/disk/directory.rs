@@ -19,7 +19,7 @@ use common_base::atomic_file;
 use common_cluster::Incarnation;
 use parking_lot::Mutex;
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{ErrorKind, Read};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -197,11 +197,7 @@ fn incarnation(path: &Path) -> Result<Incarnation, StorageError> {
             .map(Incarnation)
             .ok_or_else(|| directory_error(path, &"invalid incarnation id"));
     }
-    let mut random = [0; 16];
-    let source = Path::new("/dev/urandom");
-    let filled = File::open(source).and_then(|mut file| file.read_exact(&mut random));
-    filled.map_err(|e| directory_error(source, &e))?;
-    let id = Incarnation(u128::from_be_bytes(random));
+    let id = Incarnation(rand::random());
     write(path, &format!("{id}\n"))?;
     Ok(id)
 }
