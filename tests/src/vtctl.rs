@@ -11,12 +11,20 @@ use std::process::{Command, Stdio};
 /// # Panics
 /// If it cannot be run.
 pub fn vtctl(arguments: &[&str], variables: &[(&str, &str)]) -> ProcessOutput {
+    vtctl_with_input(arguments, variables, Stdio::null())
+}
+
+/// Like [`vtctl`], with this standard input.
+///
+/// # Panics
+/// If it cannot be run.
+pub fn vtctl_with_input(arguments: &[&str], variables: &[(&str, &str)], input: impl Into<Stdio>) -> ProcessOutput {
     let output = Command::new(binary_path("vtctl"))
         .env_clear()
         .envs(std::env::vars_os().filter(|(name, _)| !is_flag_variable(name)))
         .envs(variables.iter().copied())
         .args(arguments)
-        .stdin(Stdio::null())
+        .stdin(input)
         .output()
         .expect("run vtctl");
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();

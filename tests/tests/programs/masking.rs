@@ -11,7 +11,7 @@ use std::path::Path;
 use tests::cluster::ClusterLayout;
 use tests::process::{Server, ServerOptions};
 use tests::sample;
-use tests::vtctl::{vtctl, vtctl_json};
+use tests::vtctl::{vtctl, vtctl_json, vtctl_with_input};
 
 const SECRET: &str = "ann.lee@example.com";
 const ALL_BUILTIN_RULES: &str = "builtin = \"all\"\n";
@@ -225,4 +225,16 @@ fn rules_are_tried_on_stored_spans() {
     let empty_tenant = vtctl(&command(&["tenant=7"]), &[]);
     assert!(empty_tenant.stderr.contains("nothing was tried"), "{empty_tenant:?}");
     assert!(fetch_trace(&server, 1).contains(SECRET));
+}
+
+#[test]
+fn standard_input_may_be_in_utf16() {
+    let dir = tempfile::tempdir().unwrap();
+    let [rules, input] = ["mask.toml", "input"].map(|name| dir.path().join(name));
+    fs::write(&rules, ALL_BUILTIN_RULES).unwrap();
+    let text = format!("\u{feff}to {SECRET}\r\n");
+    fs::write(&input, Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
+    let arguments = ["mask", "text", rules.to_str().unwrap(), "note"];
+    let output = vtctl_with_input(&arguments, &[], fs::File::open(input).unwrap());
+    assert_eq!(output.stdout, "to [masked:email]\n", "{output:?}");
 }

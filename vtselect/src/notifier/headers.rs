@@ -80,3 +80,21 @@ fn bearer_header(token: &str, flag: &'static str) -> Result<(String, String), No
     }
     Ok((AUTHORIZATION.to_owned(), format!("Bearer {token}")))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn token_file_may_have_a_byte_order_mark() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let headers = NotifierHeaders {
+            fixed: Vec::new(),
+            token_file: Some(file.path().to_owned()),
+        };
+        for content in [&b"\xef\xbb\xbfab\r\n"[..], b"\xff\xfea\0b\0\r\0\n\0"] {
+            std::fs::write(file.path(), content).unwrap();
+            assert_eq!(headers.read().unwrap()[0].1, "Bearer ab");
+        }
+    }
+}

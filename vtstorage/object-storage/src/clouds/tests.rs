@@ -54,7 +54,7 @@ fn only_the_conditional_put_variable_applies_with_a_secrets_directory() {
     };
     assert_eq!(value("aws_conditional_put").as_deref(), Some("disabled"));
     assert_eq!(value("aws_session_token"), None);
-    std::fs::write(secrets.path().join("AWS_CONDITIONAL_PUT"), "etag").unwrap();
+    std::fs::write(secrets.path().join("AWS_CONDITIONAL_PUT"), "\u{feff}etag\r\n").unwrap();
     assert_eq!(value("aws_conditional_put").as_deref(), Some("etag"));
 }
 
