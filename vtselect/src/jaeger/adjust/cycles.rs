@@ -3,6 +3,7 @@
 
 use super::add_warning;
 use common_model::ids::SpanId;
+use common_model::span::parents::{ParentRef, break_cycles};
 use common_model::span::{Span, SpanLink};
 use hashbrown::HashMap;
 use std::collections::BTreeSet;
@@ -41,25 +42,15 @@ fn parent_index(spans: &[Span], index_by_id: &SpanIndexById, index: usize) -> Op
 
 /// Breaks each cycle of parent references by making its earliest span a root.
 fn break_parent_cycles(spans: &mut [Span], index_by_id: &SpanIndexById) {
-    // For each span, the start index of the walk toward the root that visited it.
-    let mut walks = vec![None; spans.len()];
-    // Start with the latest span, so that a walk closes its cycle at the earliest span.
-    for start in (0..spans.len()).rev() {
-        let mut next = Some(start);
-        while let Some(index) = next {
-            match walks.get_mut(index) {
-                Some(walk) if walk.is_none() => *walk = Some(start),
-                _ => break,
-            }
-            next = parent_index(spans, index_by_id, index);
-            let is_cycle = next.is_some_and(|parent| walks.get(parent) == Some(&Some(start)));
-            if let Some(span) = spans.get_mut(index)
-                && (is_cycle || span.parent_span_id == Some(span.span_id))
-                && let Some(parent) = span.parent_span_id.take()
-            {
-                add_warning(span, format!("parent {parent} removed: the span is its own ancestor"));
-                next = None;
-            }
+    let parent =
+        |index| parent_index(spans, index_by_id, index).map_or(ParentRef::Missing, |at| ParentRef::At(at as u32));
+    let mut parents: Vec<ParentRef> = (0..spans.len()).map(parent).collect();
+    break_cycles(&mut parents);
+    for (span, parent) in spans.iter_mut().zip(parents) {
+        if (parent == ParentRef::None || span.parent_span_id == Some(span.span_id))
+            && let Some(parent) = span.parent_span_id.take()
+        {
+            add_warning(span, format!("parent {parent} removed: the span is its own ancestor"));
         }
     }
 }
@@ -235,6 +226,11 @@ mod tests {
             (
                 vec![(Some(1), vec![]), (Some(0), vec![]), (Some(1), vec![])],
                 vec![(None, vec![]), (Some(0), vec![]), (Some(1), vec![])],
+            ),
+            // A longer cycle
+            (
+                vec![(Some(1), vec![]), (Some(2), vec![]), (Some(0), vec![])],
+                vec![(None, vec![]), (Some(2), vec![]), (Some(0), vec![])],
             ),
             // Links between branches, one of which closes a cycle
             (
