@@ -4,9 +4,7 @@ use super::Engine;
 use crate::store::control::background::{self, blocking};
 use crate::store::dedup::DuplicateCandidate;
 use crate::store::hints::{HintPin, HintStore};
-use crate::store::rewrite::{
-    DiscardCursor, DiscardProgress, DiscardStep, ForeignRowSearch, heads_overlap_extent, rows_within,
-};
+use crate::store::rewrite::{DiscardCursor, DiscardProgress, DiscardStep, ForeignRowSearch, heads_overlap_extent};
 use crate::store::write::{WriteExemptions, WriteOrigin};
 use common_cluster::{
     ClusterState, Extent, Placement, ReplicaWrite, TenantOverrides, TrashState, VerificationFindings,
@@ -173,15 +171,6 @@ impl Engine {
             reclaimer.reclaim_if_due()
         })
         .await
-    }
-
-    /// Counts the rows in an extent.
-    ///
-    /// # Errors
-    /// If a block is unreadable.
-    pub async fn rows_within(&self, extent: Extent) -> Result<u64, StorageError> {
-        let view = self.stored_view();
-        blocking(move || rows_within(&view, &extent)).await
     }
 
     /// Applies the retention and the tiering of a cluster state, which decide what days stay on disk. A state older than

@@ -61,24 +61,6 @@ pub struct DiscardProgress {
     pub error: Option<StorageError>,
 }
 
-/// Counts the rows of a view that are in an extent.
-///
-/// # Errors
-/// If a block is unreadable.
-pub(crate) fn rows_within(view: &StoreView, extent: &Extent) -> Result<u64, StorageError> {
-    let mut rows = 0;
-    for block in view.blocks() {
-        rows += block_rows_in_extent(block, extent)?.map_or(0, |within| u64::from(within.count()));
-    }
-    for head in view.batches() {
-        let slots = extent.slots_at(head.batch.epoch);
-        let all = head.batch.rows.iter();
-        let within = all.filter(|row| slots.contains(Slot::for_hash(row.hash, extent.slots)));
-        rows += within.count() as u64;
-    }
-    Ok(rows)
-}
-
 /// True if any block has rows of the extent. Releases each block once it is read, because rewrites wait for its space.
 pub(crate) fn blocks_overlap_extent(view: StoreView, extent: &Extent) -> Result<bool, StorageError> {
     let blocks: Vec<_> = view.blocks().cloned().collect();

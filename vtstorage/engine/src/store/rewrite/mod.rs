@@ -14,7 +14,7 @@ mod erase;
 mod foreign_rows;
 
 pub use discard::{DiscardCursor, DiscardProgress, DiscardStep};
-pub(crate) use discard::{blocks_overlap_extent, heads_overlap_extent, rows_within};
+pub(crate) use discard::{blocks_overlap_extent, heads_overlap_extent};
 pub use foreign_rows::ForeignRowSearch;
 
 use crate::store::blocks::{BlockSet, BlockSources};

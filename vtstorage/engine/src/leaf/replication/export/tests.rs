@@ -74,7 +74,6 @@ async fn transferred_spans_are_identical_and_dropped_spans_stay_deleted() {
     assert_eq!(digest.len(), 6);
 
     let rows: u64 = digest.values().map(|digest| digest.spans).sum();
-    assert_eq!(from.rows_within(moved.clone()).await.unwrap(), rows);
     let before = from.view();
     assert_eq!(from.discard(moved.clone()).await.unwrap(), rows);
     assert_eq!(from.discard(moved.clone()).await.unwrap(), 0);
@@ -122,7 +121,7 @@ async fn fully_discarded_block_is_deleted() {
     engine.discard(extent((1, 1), 0..SLOTS)).await.unwrap();
     let epochs: Vec<u32> = engine.view().blocks().map(|block| block.epoch().0).collect();
     assert_eq!(epochs, [2]);
-    assert_eq!(engine.rows_within(Extent::all(SLOTS)).await.unwrap(), 800);
+    assert_eq!(engine.view().spans_by_day().values().sum::<u64>(), 800);
 }
 
 #[test]
