@@ -14,7 +14,7 @@ use common_model::ids::TraceId;
 use common_model::span::Trace;
 use common_model::time::UnixNanos;
 use common_plan::contract::QueryCaveats;
-use common_plan::query::{QueryPlan, QueryResult};
+use common_plan::query::QueryPlan;
 use std::collections::HashSet;
 use std::sync::Arc;
 use vtselect_runner::http::{JSON_CONTENT_TYPE, mark_partial};
