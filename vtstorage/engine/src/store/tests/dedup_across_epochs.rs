@@ -3,6 +3,7 @@
 
 use super::Engine;
 use crate::leaf::Leaf;
+use crate::replicas::ReplicaStore as _;
 use crate::store::testing::*;
 use common_cluster::{
     ClusterState, Extent, ExtentRange, NodeId, Placement, PlacementEntry, ReadOnlyBoundary, ReplicaWrite, RequestPart,
