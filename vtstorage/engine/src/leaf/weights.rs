@@ -309,3 +309,12 @@ fn downsampled_rows(source: &mut dyn RowSource, selected: &RowSet) -> Result<Vec
         .map(|(index, row)| (row, weight(index)));
     Ok(weighted.filter(|(_, weight)| *weight > 1).collect())
 }
+
+fn may_be_counted(shape: &QueryShape) -> bool {
+    match shape {
+        // During rebalancing, vtselect requests all traces and groups their spans itself.
+        QueryShape::Ranking { limit, .. } | QueryShape::Search { limit, .. } => *limit == usize::MAX,
+        QueryShape::Part(_) => false,
+        shape => !shape.is_interactive(),
+    }
+}
