@@ -185,7 +185,7 @@ mod tests {
         async fn search(&self, query: &SearchQuery<'_>) -> Result<SearchPage, SourceError> {
             let traces = (0u128..)
                 .zip(&self.times)
-                .filter(|(_, time)| query.window.contains(time));
+                .filter(|(_, time)| query.window.contains(*time));
             let keys = traces.map(|(number, _)| (TraceId(number.to_be_bytes()), 0));
             Ok(SearchPage {
                 results: keys.take(query.limit.min(self.silent_limit)).collect(),
