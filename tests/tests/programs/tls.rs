@@ -275,7 +275,7 @@ async fn bucket_requests_follow_the_proxy_variables() {
             .flag("--backup.retryPeriod=0")
             .env("AWS_ACCESS_KEY_ID", "made-up")
             .env("AWS_SECRET_ACCESS_KEY", "made-up")
-            .env(&format!("{scheme}_proxy"), format!("http://ann:hidden@{proxy}"))
+            .env(format!("{scheme}_proxy"), format!("http://ann:hidden@{proxy}"))
             .env("no_proxy", no_proxy)
             .run();
         assert!(output.stderr.contains(expected), "{output:?}");

@@ -34,7 +34,7 @@ impl DirectClient {
         let tls = tls.map(|tls| (tls.clone(), tls.config()));
         let mut config = match &tls {
             Some((_, config)) => ClientConfig::clone(config),
-            None => client_config(Some(TrustedCertificates::default()))?,
+            None => client_config(Some(TrustedCertificates::default())).map_err(Box::new)?,
         };
         if tls.as_ref().is_some_and(|(tls, _)| tls.dns_server_name().is_some()) {
             // HTTP/2 would take the host from the URL, which `send` changes.

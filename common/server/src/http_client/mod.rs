@@ -21,7 +21,7 @@ use url::Url;
 #[derive(Debug, thiserror::Error)]
 pub enum HttpClientError {
     #[error(transparent)]
-    Tls(#[from] TlsError),
+    Tls(#[from] Box<TlsError>),
     #[error("cannot set up the HTTP client: {}", root_cause(.0))]
     Setup(#[from] reqwest::Error),
 }
@@ -48,7 +48,7 @@ pub fn external_builder(url: &Url, trusted: Option<TrustedCertificates>) -> Resu
         None if url.scheme() == "https" || proxy::uses_tls(url) => TrustedCertificates::from_system(),
         None => TrustedCertificates::default(),
     };
-    Ok(builder(client_config(Some(trusted))?).proxy(environment_proxy()))
+    Ok(builder(client_config(Some(trusted)).map_err(Box::new)?).proxy(environment_proxy()))
 }
 
 /// Describes why a request failed. The client's own message names no cause, and quotes the URL with its secrets.
