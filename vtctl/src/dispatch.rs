@@ -15,7 +15,7 @@ use super::{
 use common_model::ids::TenantId;
 use common_server::api::admin::AdminEffectResponse;
 use serde_json::{Value, json};
-use std::io::{self, Write};
+use std::io::Write;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Returns the API that serves a command. `None` if it needs no node, or must go to exactly the node that `--addr` names.
