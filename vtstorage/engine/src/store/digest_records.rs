@@ -9,7 +9,6 @@ use super::disk_monitor::DiskMonitor;
 use common_cluster::{Slot, SlotDigest};
 use common_model::date::Date;
 use common_model::ids::Epoch;
-use rocksdb::WriteBatch;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -96,9 +95,8 @@ impl DigestRecords {
         let Some(view) = partitions.get(&group.day) else {
             return Ok(());
         };
-        let index = self.context.rocks.family(&view.partition.index)?;
-        let mut batch = WriteBatch::default();
-        batch.put_cf(&index, keys::digests(group.epoch, group.number), bytes);
-        self.context.rocks.write(batch)
+        self.context
+            .rocks
+            .put(&view.partition.index, keys::digests(group.epoch, group.number), bytes)
     }
 }

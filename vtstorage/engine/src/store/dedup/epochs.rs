@@ -5,7 +5,6 @@ use super::SpanDeduplicator;
 use crate::store::disk::{families, keys};
 use crate::store::policy::epoch_groups::EpochGroups;
 use common_cluster::ClusterState;
-use rocksdb::WriteBatch;
 use vtstorage_disk::error::StorageError;
 
 impl SpanDeduplicator {
@@ -35,9 +34,7 @@ impl SpanDeduplicator {
     pub(crate) fn activate_epoch_groups(&self) -> Result<(), StorageError> {
         self.epoch_groups.activate(|groups| {
             let record = serde_json::to_vec(groups).map_err(|error| StorageError::encode("epoch groups", error))?;
-            let mut batch = WriteBatch::default();
-            batch.put_cf(&self.context.rocks.family(families::META)?, keys::EPOCH_GROUPS, record);
-            self.context.rocks.write(batch)
+            self.context.rocks.put(families::META, keys::EPOCH_GROUPS, record)
         })
     }
 

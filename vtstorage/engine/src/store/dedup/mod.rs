@@ -26,7 +26,6 @@ use common_model::span::Span;
 use common_model::span::dedup::{DedupMode, MergedSpan, find_duplicates, merge_records};
 use common_model::time::UnixNanos;
 pub(super) use find::{FoundRecords, RecordLookup};
-use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 pub(crate) use stored::DuplicateCandidate;
@@ -146,10 +145,8 @@ impl SpanDeduplicator {
             *merged = HeadBatch::new(filtered);
         }
         let record = self.codec.encode_derived_record(&merged.batch, now)?;
-        let mut batch = WriteBatch::default();
         let key = keys::sequence(self.heads.next_sequence());
-        batch.put_cf(&self.context.rocks.family(families::WAL)?, key, &record);
-        self.context.rocks.write(batch)?;
+        self.context.rocks.put(families::WAL, key, &record)?;
         Ok(record.len() as u64)
     }
 }

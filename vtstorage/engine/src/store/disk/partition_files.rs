@@ -33,13 +33,7 @@ impl RocksStore {
 
     /// Returns the number of files of a column family that have never been compacted.
     pub(crate) fn new_file_count(&self, name: &str) -> usize {
-        let Some(family) = self.db().cf_handle(name) else {
-            return 0;
-        };
-        let count = self
-            .db()
-            .property_int_value_cf(&family, properties::num_files_at_level(0));
-        count.ok().flatten().unwrap_or_default() as usize
+        self.family_property(name, &properties::num_files_at_level(0)) as usize
     }
 
     /// Estimates the size of the tombstones in a column family's files from their share of the entries.

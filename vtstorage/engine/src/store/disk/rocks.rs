@@ -9,6 +9,7 @@ use super::wal_open::{self, WalIntegrity};
 use crate::store::setup::disk_space::DiskSpace;
 use common_model::date::Date;
 use parking_lot::{Mutex, RwLock};
+use rocksdb::properties::PropName;
 use rocksdb::{
     BoundColumnFamily, Cache, ColumnFamilyDescriptor, DB, ErrorKind, FlushOptions, WriteBatch, WriteOptions,
 };
@@ -179,6 +180,13 @@ impl RocksStore {
         let mut options = WriteOptions::default();
         options.set_memtable_insert_hint_per_batch(true);
         self.write_with_options(batch, &options)
+    }
+
+    /// Like [`Self::write`], for a single record.
+    pub(crate) fn put(&self, family: &str, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<(), StorageError> {
+        let mut batch = WriteBatch::default();
+        batch.put_cf(&self.family(family)?, key, value);
+        self.write(batch)
     }
 
     fn write_with_options(&self, batch: WriteBatch, options: &WriteOptions) -> Result<(), StorageError> {
@@ -367,12 +375,13 @@ impl RocksStore {
 
     /// Returns the size of a column family's files.
     pub(crate) fn family_size(&self, name: &str) -> u64 {
-        let family = self.db.cf_handle(name);
-        let size = family.map(|family| {
-            self.db
-                .property_int_value_cf(&family, rocksdb::properties::LIVE_SST_FILES_SIZE)
-        });
-        size.and_then(|size| size.ok().flatten()).unwrap_or_default()
+        self.family_property(name, rocksdb::properties::LIVE_SST_FILES_SIZE)
+    }
+
+    /// Returns a numeric property of a column family, or 0 if the family does not exist.
+    pub(super) fn family_property(&self, name: &str, property: &PropName) -> u64 {
+        let value = |family| self.db.property_int_value_cf(&family, property).ok()?;
+        self.db.cf_handle(name).and_then(value).unwrap_or_default()
     }
 
     /// Returns RocksDB's background error and write stall statistics.
@@ -397,13 +406,7 @@ impl RocksStore {
 
     /// Returns the size of a column family's memtables.
     pub(crate) fn family_memtable_size(&self, name: &str) -> u64 {
-        let Some(family) = self.db.cf_handle(name) else {
-            return 0;
-        };
-        let size = self
-            .db
-            .property_int_value_cf(&family, rocksdb::properties::CUR_SIZE_ALL_MEM_TABLES);
-        size.ok().flatten().unwrap_or_default()
+        self.family_property(name, rocksdb::properties::CUR_SIZE_ALL_MEM_TABLES)
     }
 
     /// Stops compactions; to be called before the last handle is dropped.
@@ -414,9 +417,8 @@ impl RocksStore {
     /// Writes a record to the metadata family as JSON, and syncs it.
     pub(crate) fn write_json_synced(&self, key: &[u8], value: &impl Serialize) -> Result<(), StorageError> {
         let bytes = serde_json::to_vec(value).map_err(|e| StorageError::encode("a metadata record", e))?;
-        let mut batch = WriteBatch::default();
-        batch.put_cf(&self.family(META)?, key, bytes);
-        self.write_synced(batch)
+        self.put(META, key, bytes)?;
+        self.sync()
     }
 }
 

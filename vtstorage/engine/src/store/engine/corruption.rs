@@ -1,7 +1,6 @@
 //! Engine methods for corrupt data, used by query execution and repair.
 
 use super::Engine;
-use crate::store::control::background::blocking;
 use crate::store::disk::corruption_record::CorruptPart;
 use crate::store::memory::view::StoreView;
 use crate::store::policy::variants::VariantSelector;
@@ -22,8 +21,7 @@ impl Engine {
     /// # Errors
     /// On a disk error.
     pub async fn record_loss(&self, cause: LossCause) -> Result<(), StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || inner.record_loss(cause)).await
+        self.blocking(move |inner| inner.record_loss(cause)).await
     }
 
     /// Returns the number of unreadable parts.
@@ -68,8 +66,7 @@ impl Engine {
     /// # Errors
     /// If no thread can be started.
     pub async fn retry_corrupt_parts(&self) -> Result<(), StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || {
+        self.blocking(move |inner| {
             inner.retry_hidden_parts();
             Ok(())
         })
@@ -81,8 +78,7 @@ impl Engine {
     /// # Errors
     /// On a disk error.
     pub async fn accept_loss(&self, parts: Vec<CorruptPart>) -> Result<(), StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || {
+        self.blocking(move |inner| {
             let (kept, gone): (Vec<_>, Vec<_>) = parts.into_iter().partition(CorruptPart::can_be_retried);
             if !kept.is_empty() {
                 inner.blocks.corruption().accept(&kept)?;
@@ -101,8 +97,7 @@ impl Engine {
     /// # Errors
     /// On a disk error, or if its index is readable again.
     pub async fn drop_partition_for_repair(&self, day: Date) -> Result<(), StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || {
+        self.blocking(move |inner| {
             inner.retry_hidden_parts();
             {
                 let _commit = inner.blocks.lock_commit();
@@ -123,7 +118,6 @@ impl Engine {
     /// # Errors
     /// On a disk error. The parts then remain unchanged.
     pub async fn mark_repaired(&self, parts: Vec<CorruptPart>) -> Result<(), StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || inner.blocks.delete_repaired(&parts)).await
+        self.blocking(move |inner| inner.blocks.delete_repaired(&parts)).await
     }
 }

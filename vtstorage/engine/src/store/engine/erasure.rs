@@ -1,7 +1,7 @@
 //! Engine methods for carrying out erasure requests.
 
 use super::Engine;
-use crate::store::control::background::{self, blocking};
+use crate::store::control::background;
 use crate::store::disk::corruption_record::CorruptPart;
 use bytes::Bytes;
 use common_cluster::{ErasureId, ErasureProgress, ErasureRegistry, ErasureRequest, ErasureStage, ErasureStep};
@@ -30,8 +30,8 @@ impl Engine {
     /// # Errors
     /// On a disk error.
     pub async fn store_erasure_list(&self, id: ErasureId, text: Bytes) -> Result<(), StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || inner.eraser.store_erasure_list(id, &text)).await
+        self.blocking(move |inner| inner.eraser.store_erasure_list(id, &text))
+            .await
     }
 
     /// Returns the text of an erasure list, if the store has it.
@@ -39,8 +39,10 @@ impl Engine {
     /// # Errors
     /// On a disk error.
     pub async fn erasure_list(&self, id: ErasureId) -> Result<Option<Bytes>, StorageError> {
-        let inner = self.inner.clone();
-        Ok(blocking(move || inner.eraser.erasure_list(id)).await?.map(Bytes::from))
+        Ok(self
+            .blocking(move |inner| inner.eraser.erasure_list(id))
+            .await?
+            .map(Bytes::from))
     }
 
     /// Installs the tombstones of those requests whose lists are stored here, and durably hides the listed data from
@@ -72,8 +74,7 @@ impl Engine {
     /// # Errors
     /// On a disk error.
     pub async fn forget_erasures(&self, ids: Vec<ErasureId>) -> Result<(), StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || inner.eraser.forget_erasures(&ids)).await
+        self.blocking(move |inner| inner.eraser.forget_erasures(&ids)).await
     }
 
     /// Returns the store's progress on each erasure request whose list it has.

@@ -142,6 +142,15 @@ impl Engine {
         Ok(())
     }
 
+    /// Runs blocking work on the store's components, without blocking the async runtime.
+    async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&StoreInner) -> Result<T, StorageError> + Send + 'static,
+    ) -> Result<T, StorageError> {
+        let inner = self.inner.clone();
+        blocking(move || work(&inner)).await
+    }
+
     /// Returns the current snapshot for queries: every acknowledged span that is not in the trash, exactly once. It
     /// covers the days that are visible to any tenant; [`Self::tenant_view`] covers those of one tenant.
     pub fn view(&self) -> StoreView {
@@ -293,8 +302,7 @@ impl Engine {
     /// # Errors
     /// On a disk error.
     pub async fn confirm_limits(&self) -> Result<(), StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || inner.confirm_limits()).await
+        self.blocking(move |inner| inner.confirm_limits()).await
     }
 
     /// Sets how much of the space used by unrelated files counts when partitions are evicted, in thousandths of the
@@ -332,8 +340,7 @@ impl Engine {
     /// Returns once all previously acknowledged spans are in blocks, and RocksDB's memtables are flushed.
     pub async fn force_flush(&self) -> Result<(), StorageError> {
         self.inner.flusher.flush_heads().await?;
-        let inner = self.inner.clone();
-        blocking(move || {
+        self.blocking(move |inner| {
             inner.blocks.purge()?;
             inner.rocks.flush_all()?;
             inner.writer.events().reclaim_events()?;
@@ -359,8 +366,7 @@ impl Engine {
     /// Runs the periodic maintenance now: checks free space, applies retention, and deletes data that no query
     /// references.
     pub async fn maintain(&self) -> Result<(), StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || inner.maintain(true)).await
+        self.blocking(move |inner| inner.maintain(true)).await
     }
 
     /// Rejects further writes, syncs the WAL and stops background work. Spans that are not in a block stay in the WAL
@@ -381,15 +387,14 @@ impl Engine {
     /// # Errors
     /// If the copy cannot be created, or the store is shut down.
     pub async fn checkpoint(&self, data: PathBuf) -> Result<CheckpointContents, StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || {
+        self.blocking(move |inner| {
             inner.context.ensure_open()?;
             // Without the lock, the copy could contain a block's header but not its chunks. And corruption that is
             // repaired concurrently could be missing from the copy's corruption record while the copy still lacks the
             // affected spans.
             let _commit = inner.blocks.lock_commit();
             let contents = CheckpointContents {
-                view: visible_view(&inner),
+                view: visible_view(inner),
                 corrupt_parts: inner.blocks.corruption().parts(),
             };
             inner.rocks.checkpoint(&data)?;

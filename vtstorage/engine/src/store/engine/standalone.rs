@@ -1,7 +1,6 @@
 //! Engine methods for the metadata store of a standalone store.
 
 use super::Engine;
-use crate::store::control::background::blocking;
 use common_cluster::{ClusterCommand, ClusterState, CommandRejection};
 use common_model::date::Date;
 use std::sync::Arc;
@@ -29,8 +28,7 @@ impl Engine {
         &self,
         command: ClusterCommand,
     ) -> Result<Result<u64, CommandRejection>, StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || inner.apply_standalone(&command)).await
+        self.blocking(move |inner| inner.apply_standalone(&command)).await
     }
 
     /// Durably changes the standalone state without a command, to remove what a cluster has imported.
@@ -41,8 +39,7 @@ impl Engine {
         &self,
         edit: impl FnOnce(&mut ClusterState) + Send + 'static,
     ) -> Result<(), StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || inner.edit_standalone_state(edit)).await
+        self.blocking(move |inner| inner.edit_standalone_state(edit)).await
     }
 
     /// Returns the first day that a standalone store would retain now with a retention of `seconds`.

@@ -1,7 +1,7 @@
 //! Engine methods for tenants that have their own retention or quota.
 
 use super::Engine;
-use crate::store::control::background::{self, blocking};
+use crate::store::control::background;
 use crate::store::policy::variants::VariantSelector;
 use common_base::config::Period;
 use common_cluster::{DailyUsage, TenantOverrides, UsageByDay};
@@ -44,8 +44,7 @@ impl Engine {
     /// # Errors
     /// If blocks are unreadable.
     pub async fn tenant_usage(&self, tenants: Vec<TenantId>) -> Result<BTreeMap<TenantId, UsageByDay>, StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || {
+        self.blocking(move |inner| {
             let mut by_tenant: BTreeMap<_, _> = tenants.into_iter().map(|tenant| (tenant, UsageByDay::new())).collect();
             let is_selected = |tenant: TenantId| by_tenant.is_empty() || by_tenant.contains_key(&tenant);
             let spans = inner.spans_by_tenant_and_day(&(Date::MIN..Date::MAX), is_selected);

@@ -1,7 +1,7 @@
 //! Engine methods for transfers. `ReplicaStore` documents their contracts.
 
 use super::Engine;
-use crate::store::control::background::{self, blocking};
+use crate::store::control::background;
 use crate::store::rewrite::{blocks_overlap_extent, heads_overlap_extent};
 use crate::store::step_filter::StepFilter;
 use bytes::Bytes;
@@ -19,14 +19,12 @@ impl Engine {
     }
 
     pub(crate) async fn measure_transfer_space(&self) -> Result<u64, StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || Ok(inner.transfer_space())).await
+        self.blocking(move |inner| Ok(inner.transfer_space())).await
     }
 
     /// Records the provenance of the extent if it has no rows, because only transfers fill it from now on.
     pub(crate) async fn has_rows_without_provenance(&self, extent: Extent) -> Result<bool, StorageError> {
-        let inner = self.inner.clone();
-        let unknown = blocking(move || inner.without_provenance(extent)).await?;
+        let unknown = self.blocking(move |inner| inner.without_provenance(extent)).await?;
         if unknown.is_empty() {
             return Ok(false);
         }
@@ -39,8 +37,7 @@ impl Engine {
         if background::run(move || blocks_overlap_extent(view, &extent)).await? {
             return Ok(true);
         }
-        let inner = self.inner.clone();
-        blocking(move || inner.record_provenance(unknown)).await?;
+        self.blocking(move |inner| inner.record_provenance(unknown)).await?;
         Ok(false)
     }
 
@@ -67,7 +64,6 @@ impl Engine {
         let _allowance = self.replication_memory.acquire_local().await?;
         let block = background::run(move || step.unpack(&packed)).await?;
         // At normal priority, because it holds locks that flushes and erasures wait for.
-        let inner = self.inner.clone();
-        blocking(move || inner.install_block(block)).await
+        self.blocking(move |inner| inner.install_block(block)).await
     }
 }

@@ -10,64 +10,15 @@ use common_model::date::Date;
 
 /// Registers the descriptions of the gauges.
 pub(crate) fn describe() {
-    describe_gauges();
-    describe_trash_gauges();
-    metrics::describe_gauge!(
-        "vt_genai_events_waiting_bytes",
-        "Size of the gen_ai.* events that wait for their span"
-    );
-    metrics::describe_gauge!(
-        "vt_rocksdb_background_errors",
-        "Failed RocksDB flushes and compactions since the process started"
-    );
-    metrics::describe_gauge!(
-        "vt_rocksdb_writes_stopped",
-        "1 while RocksDB stalls writes until its flushes or compactions catch up"
-    );
-    metrics::describe_gauge!(
-        "vt_rocksdb_delayed_write_bytes_per_second",
-        "Rate to which RocksDB throttles writes because compactions are behind; 0 when it does not throttle"
-    );
-    metrics::describe_gauge!(
-        "vt_clock_ahead_seconds",
-        "How far this machine's clock is ahead of the reference date for retention, in steps of whole days; negative if behind"
-    );
-    metrics::describe_gauge!(
-        "vt_retention_blocked",
-        "1 while disk usage exceeds the --retention flags and dropping old partitions would free no space"
-    );
+    for (name, help) in GAUGES {
+        metrics::describe_gauge!(*name, *help);
+    }
     metrics::gauge!("vt_retention_blocked").set(0.0);
-    metrics::describe_gauge!(
-        "vt_last_wal_loss_timestamp_seconds",
-        "When this process found that its WAL may lack acknowledged spans that no other replica has; 0 if it has not"
-    );
     metrics::gauge!("vt_last_wal_loss_timestamp_seconds").increment(0.0);
-    metrics::describe_gauge!(
-        "vt_retention_disk_limit_used_ratio",
-        "Disk usage as a fraction of the --retention.maxDisk limit: above 1, the oldest partitions are deleted. 0 \
-         without a limit"
-    );
-    metrics::describe_gauge!(
-        "vt_retention_limit_waiting",
-        "1 while a new --retention.maxDisk limit is already exceeded and needs confirmation before it deletes partitions"
-    );
     // Initial values until retention first runs.
     metrics::gauge!("vt_retention_disk_limit_used_ratio").set(0.0);
     metrics::gauge!("vt_retention_limit_waiting").set(0.0);
     metrics::gauge!("vt_disk_full_forecast_seconds").set(forecast::HORIZON.as_secs_f64());
-}
-
-fn describe_trash_gauges() {
-    metrics::describe_gauge!(
-        "vt_bin_spans",
-        "Spans in the trash: queries do not return them, but a longer retention would restore them"
-    );
-    metrics::describe_gauge!("vt_bin_bytes", "Size on disk of the partitions in the trash");
-    metrics::describe_gauge!(
-        "vt_bin_deadline_timestamp_seconds",
-        "Time when the first spans in the trash will be deleted, unless their disk space is needed earlier; 0 if the \
-         trash is empty"
-    );
 }
 
 /// Statistics of the store at one moment.
@@ -222,91 +173,134 @@ impl StoreInner {
     }
 }
 
-/// Describes the gauges that [`StoreInner::publish_metrics`] sets.
-fn describe_gauges() {
-    for (name, help) in [
-        (
-            "vt_partitions",
-            "Daily partitions on this node, including those in the trash",
-        ),
-        ("vt_storage_blocks", "Blocks on disk; merges reduce their number"),
-        (
-            "vt_storage_rows",
-            "Spans on disk, in blocks, without those that have moved to other nodes",
-        ),
-        (
-            "vt_storage_reclaimable_bytes",
-            "Disk space of spans that have moved to other nodes. `vtctl transfers reclaim` frees it",
-        ),
-        (
-            "vt_group_filter_pending_blocks",
-            "Blocks on disk without a group filter, which searches cannot skip",
-        ),
-        (
-            "vt_trace_join_pending_blocks",
-            "Blocks on disk whose traces have not been looked up yet, so that queries on whole traces must do that",
-        ),
-        (
-            "vt_group_filter_bytes",
-            "Disk space used by group filters, as a part of the index",
-        ),
-        (
-            "vt_head_spans",
-            "Spans in memory and in the write-ahead log that are not in a block yet",
-        ),
-        ("vt_head_bytes", "Memory used by spans that are not in a block yet"),
-        (
-            "vt_wal_bytes",
-            "Size of the write-ahead log of spans that are not in a block yet",
-        ),
-        (
-            "vt_header_bytes",
-            "Memory used by block metadata, such as time ranges and tenants",
-        ),
-        ("vt_memtable_bytes", "Memory of RocksDB's write buffers"),
-        ("vt_cache_bytes", "Memory of cached parts of blocks"),
-        (
-            "vt_seen_requests",
-            "Requests of the last hour that are remembered, so that a client's retry is not stored twice",
-        ),
-        (
-            "vt_damaged_blocks",
-            "Unreadable parts of the stored data; queries omit them until they are readable again or repaired",
-        ),
-        (
-            "vt_free_disk_space_bytes",
-            "Free space on the disk of --storageDataPath",
-        ),
-        (
-            "vt_disk_full_forecast_seconds",
-            "Time until the disk is full, at most 30 days, if spans arrive at their recent rate and only retention \
+/// The name and the description of each gauge.
+const GAUGES: &[(&str, &str)] = &[
+    (
+        "vt_partitions",
+        "Daily partitions on this node, including those in the trash",
+    ),
+    ("vt_storage_blocks", "Blocks on disk; merges reduce their number"),
+    (
+        "vt_storage_rows",
+        "Spans on disk, in blocks, without those that have moved to other nodes",
+    ),
+    (
+        "vt_storage_reclaimable_bytes",
+        "Disk space of spans that have moved to other nodes. `vtctl transfers reclaim` frees it",
+    ),
+    (
+        "vt_group_filter_pending_blocks",
+        "Blocks on disk without a group filter, which searches cannot skip",
+    ),
+    (
+        "vt_trace_join_pending_blocks",
+        "Blocks on disk whose traces have not been looked up yet, so that queries on whole traces must do that",
+    ),
+    (
+        "vt_group_filter_bytes",
+        "Disk space used by group filters, as a part of the index",
+    ),
+    (
+        "vt_head_spans",
+        "Spans in memory and in the write-ahead log that are not in a block yet",
+    ),
+    ("vt_head_bytes", "Memory used by spans that are not in a block yet"),
+    (
+        "vt_wal_bytes",
+        "Size of the write-ahead log of spans that are not in a block yet",
+    ),
+    (
+        "vt_header_bytes",
+        "Memory used by block metadata, such as time ranges and tenants",
+    ),
+    ("vt_memtable_bytes", "Memory of RocksDB's write buffers"),
+    ("vt_cache_bytes", "Memory of cached parts of blocks"),
+    (
+        "vt_seen_requests",
+        "Requests of the last hour that are remembered, so that a client's retry is not stored twice",
+    ),
+    (
+        "vt_damaged_blocks",
+        "Unreadable parts of the stored data; queries omit them until they are readable again or repaired",
+    ),
+    (
+        "vt_free_disk_space_bytes",
+        "Free space on the disk of --storageDataPath",
+    ),
+    (
+        "vt_disk_full_forecast_seconds",
+        "Time until the disk is full, at most 30 days, if spans arrive at their recent rate and only retention \
              frees space",
-        ),
-        ("vt_total_disk_space_bytes", "Size of the disk of --storageDataPath"),
-        (
-            "vt_storage_is_read_only",
-            "1 while writes are rejected because the disk is nearly full (--storage.minFreeDiskSpaceBytes)",
-        ),
-        (
-            "vt_data_size_bytes",
-            "Size on disk: type storage is the spans, type indexdb is their indexes",
-        ),
-        (
-            "vt_hints",
-            "Hints (writes stored here for a node that was unreachable), by target node",
-        ),
-        ("vt_hint_bytes", "Size of the hints stored here, by target node"),
-        (
-            "vt_hint_age_seconds",
-            "Age of the oldest hint stored here, by target node",
-        ),
-        ("vt_active_merges", "Block merges in progress"),
-        ("vt_pending_merges", "Queued block merges"),
-        (
-            "vt_scrub_progress_ratio",
-            "Progress of the current scrub (corruption check), from 0 to 1",
-        ),
-    ] {
-        metrics::describe_gauge!(name, help);
-    }
-}
+    ),
+    ("vt_total_disk_space_bytes", "Size of the disk of --storageDataPath"),
+    (
+        "vt_storage_is_read_only",
+        "1 while writes are rejected because the disk is nearly full (--storage.minFreeDiskSpaceBytes)",
+    ),
+    (
+        "vt_data_size_bytes",
+        "Size on disk: type storage is the spans, type indexdb is their indexes",
+    ),
+    (
+        "vt_hints",
+        "Hints (writes stored here for a node that was unreachable), by target node",
+    ),
+    ("vt_hint_bytes", "Size of the hints stored here, by target node"),
+    (
+        "vt_hint_age_seconds",
+        "Age of the oldest hint stored here, by target node",
+    ),
+    ("vt_active_merges", "Block merges in progress"),
+    ("vt_pending_merges", "Queued block merges"),
+    (
+        "vt_scrub_progress_ratio",
+        "Progress of the current scrub (corruption check), from 0 to 1",
+    ),
+    (
+        "vt_genai_events_waiting_bytes",
+        "Size of the gen_ai.* events that wait for their span",
+    ),
+    (
+        "vt_rocksdb_background_errors",
+        "Failed RocksDB flushes and compactions since the process started",
+    ),
+    (
+        "vt_rocksdb_writes_stopped",
+        "1 while RocksDB stalls writes until its flushes or compactions catch up",
+    ),
+    (
+        "vt_rocksdb_delayed_write_bytes_per_second",
+        "Rate to which RocksDB throttles writes because compactions are behind; 0 when it does not throttle",
+    ),
+    (
+        "vt_clock_ahead_seconds",
+        "How far this machine's clock is ahead of the reference date for retention, in steps of whole days; negative if behind",
+    ),
+    (
+        "vt_retention_blocked",
+        "1 while disk usage exceeds the --retention flags and dropping old partitions would free no space",
+    ),
+    (
+        "vt_last_wal_loss_timestamp_seconds",
+        "When this process found that its WAL may lack acknowledged spans that no other replica has; 0 if it has not",
+    ),
+    (
+        "vt_retention_disk_limit_used_ratio",
+        "Disk usage as a fraction of the --retention.maxDisk limit: above 1, the oldest partitions are deleted. 0 \
+         without a limit",
+    ),
+    (
+        "vt_retention_limit_waiting",
+        "1 while a new --retention.maxDisk limit is already exceeded and needs confirmation before it deletes partitions",
+    ),
+    (
+        "vt_bin_spans",
+        "Spans in the trash: queries do not return them, but a longer retention would restore them",
+    ),
+    ("vt_bin_bytes", "Size on disk of the partitions in the trash"),
+    (
+        "vt_bin_deadline_timestamp_seconds",
+        "Time when the first spans in the trash will be deleted, unless their disk space is needed earlier; 0 if the \
+         trash is empty",
+    ),
+];

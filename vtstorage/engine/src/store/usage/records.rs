@@ -5,7 +5,6 @@ use super::UsageMeter;
 use crate::store::control::background;
 use crate::store::disk::{families, keys};
 use common_model::date::Date;
-use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use vtstorage_disk::error::StorageError;
@@ -90,13 +89,11 @@ impl UsageMeter {
         if self.disk.is_read_only() {
             return Ok(());
         }
-        let mut batch = WriteBatch::default();
-        batch.put_cf(
-            &self.context.rocks.family(families::META)?,
+        self.context.rocks.put(
+            families::META,
             keys::usage_recorded_before(BlockUsage::VERSION),
             keys::sequence(id.0),
-        );
-        self.context.rocks.write(batch)
+        )
     }
 
     /// Returns false if the block still needs a record.
@@ -133,12 +130,8 @@ impl UsageMeter {
         let Some((view, record)) = view.zip(record) else {
             return Ok(());
         };
-        let mut batch = WriteBatch::default();
-        batch.put_cf(
-            &self.context.rocks.family(&view.partition.index)?,
-            keys::block_usage(id)?,
-            record,
-        );
-        self.context.rocks.write(batch)
+        self.context
+            .rocks
+            .put(&view.partition.index, keys::block_usage(id)?, record)
     }
 }

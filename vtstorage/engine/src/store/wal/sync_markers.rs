@@ -13,7 +13,6 @@ use crate::store::setup::config::WalSync;
 use crate::store::setup::environment::StoreEnvironment;
 use common_model::time::UnixNanos;
 use parking_lot::Mutex;
-use rocksdb::WriteBatch;
 use vtstorage_disk::error::StorageError;
 use vtstorage_disk::sync_marker_file::{SyncMarkerFile, SyncMarkerRecord};
 
@@ -83,10 +82,8 @@ impl SyncMarkerWriter {
     /// Writes the next marker to the WAL and returns its number.
     pub(crate) fn write_marker(&self, rocks: &RocksStore, now: UnixNanos) -> Result<u64, StorageError> {
         let number = self.record.lock().mark + 1;
-        let mut batch = WriteBatch::default();
         let marker = WalSyncMarker { number, time: now };
-        batch.put_cf(&rocks.family(families::META)?, keys::SYNC_MARKER, marker.to_bytes());
-        rocks.write(batch)?;
+        rocks.put(families::META, keys::SYNC_MARKER, marker.to_bytes())?;
         Ok(number)
     }
 
