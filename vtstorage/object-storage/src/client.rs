@@ -43,9 +43,10 @@ const WRITE: &str = "write";
 const LIST: &str = "list";
 const DELETE: &str = "delete";
 
-/// Client for one bucket. Clones share their connections and counters.
+/// Client for one bucket or directory. Clones share their connections and counters. Every public method fails if a
+/// request fails for longer than the retry period.
 #[derive(Clone)]
-pub(super) struct BucketClient {
+pub struct BucketClient {
     url: String,
     address: BucketAddress,
     /// Gives up on a failing request within a second. [`Self::retry`] adds the longer retries.
@@ -114,17 +115,15 @@ impl Drop for BucketIoRuntime {
 }
 
 impl BucketClient {
-    pub(super) fn open(url: &str, config: &BucketConfig) -> Result<Self, BucketError> {
-        describe_metrics();
-        Ok(Self {
-            has_metrics: true,
-            ..Self::open_without_metrics(url, config)?
-        })
-    }
-
-    pub(super) fn open_without_metrics(url: &str, config: &BucketConfig) -> Result<Self, BucketError> {
+    /// Opens the bucket that `config` names, if any. Sends no request.
+    ///
+    /// # Errors
+    /// Fails if the flags or the credentials are invalid.
+    pub fn open(config: &BucketConfig) -> Result<Option<Self>, BucketError> {
+        config.check()?;
+        let Some(url) = config.url() else { return Ok(None) };
         let address = BucketAddress::parse(url)?;
-        Ok(Self {
+        Ok(Some(Self {
             url: url.to_owned(),
             store: address.open(config)?,
             address,
@@ -137,10 +136,17 @@ impl BucketClient {
             writes: PricedRequestCounter::new(config.bucket_price_per_million_writes).into(),
             has_metrics: false,
             is_read_only: false,
-        })
+        }))
     }
 
-    pub(super) fn url(&self) -> &str {
+    /// Makes this the client of tiered storage, whose requests are counted.
+    pub(super) fn with_metrics(mut self) -> Self {
+        describe_metrics();
+        self.has_metrics = true;
+        self
+    }
+
+    pub fn url(&self) -> &str {
         &self.url
     }
 
@@ -159,7 +165,7 @@ impl BucketClient {
     }
 
     /// Reads a whole object. `bytes` is its approximate size, which determines the timeout.
-    pub(super) async fn get(&self, name: &str, bytes: u64) -> Result<Bytes, BucketError> {
+    pub async fn get(&self, name: &str, bytes: u64) -> Result<Bytes, BucketError> {
         self.download(name, None, bytes).await
     }
 
@@ -217,7 +223,7 @@ impl BucketClient {
         read.inspect(|bytes| self.count_bytes(READ, bytes.len() as u64))
     }
 
-    pub(super) async fn put(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
+    pub async fn put(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
         let length = bytes.len() as u64;
         let put = |store: Arc<dyn ObjectStore>, path: Path| {
             let payload = bytes.clone().into();
@@ -233,7 +239,7 @@ impl BucketClient {
     }
 
     /// Lists the names of the objects in a folder.
-    pub(super) async fn list_objects(&self, folder: &str) -> Result<Vec<String>, BucketError> {
+    pub async fn list_objects(&self, folder: &str) -> Result<Vec<String>, BucketError> {
         let list = |store: Arc<dyn ObjectStore>, path: Path| async move {
             let names = store.list(Some(&path)).map_ok(|object| object.location.to_string());
             names.try_collect::<Vec<String>>().await
@@ -242,7 +248,7 @@ impl BucketClient {
     }
 
     /// Lists the objects in a folder and its subfolders, with their sizes. The timeout allows for thousands of pages.
-    pub(super) async fn list_sizes(&self, folder: &str) -> Result<BTreeMap<String, u64>, BucketError> {
+    pub async fn list_sizes(&self, folder: &str) -> Result<BTreeMap<String, u64>, BucketError> {
         let list = |store: Arc<dyn ObjectStore>, path: Path| async move {
             let objects = store.list(Some(&path));
             let sizes = objects.map_ok(|object| (object.location.to_string(), object.size));
@@ -264,7 +270,7 @@ impl BucketClient {
     }
 
     /// Deletes an object. Succeeds if it does not exist.
-    pub(super) async fn delete(&self, name: String) -> Result<(), BucketError> {
+    pub async fn delete(&self, name: String) -> Result<(), BucketError> {
         let delete = |store: Arc<dyn ObjectStore>, path: Path| async move { store.delete(&path).await };
         match self.retry(|| self.request(DELETE, &name, 0, delete)).await {
             Err(BucketError::Missing(_)) => Ok(()),
@@ -273,7 +279,7 @@ impl BucketClient {
     }
 
     /// Returns the local path of a folder if the bucket is a directory in a file system.
-    pub(super) fn local_path(&self, folder: &str) -> Option<PathBuf> {
+    pub fn local_path(&self, folder: &str) -> Option<PathBuf> {
         match &self.address {
             BucketAddress::Directory(root) => Some(root.join(folder)),
             BucketAddress::Cloud { .. } => None,

@@ -14,7 +14,7 @@
 //! |---|---|
 //! | `config`, `error` | Flags and error types |
 //! | `format`, `paths` | Encoding and naming of manifests and objects |
-//! | `address`, `clouds`, `client` | Requests: endpoint, credentials, timeouts and cost |
+//! | `address`, `clouds`, `client` | Requests: endpoint, credentials, timeouts and cost. Backups use them too |
 //! | `local_index` | Copies of manifests and indexes on this node's disk |
 //! | `throttle` | Slows down work on cold partitions in favor of queries of recent data |
 //! | `read` | Queries, their caches and their request limit |
@@ -22,7 +22,6 @@
 //! | `downsample`, `salvage` | Creating runs with only the retained spans, or only the readable data |
 //! | `merge` | Comparing two versions of a partition after a restore |
 //! | `partitions` | Recording the runs of a partition, and garbage collection |
-//! | `plain` | Access to objects by name, for backups |
 
 mod address;
 mod client;
@@ -35,7 +34,6 @@ mod local_index;
 mod merge;
 mod partitions;
 mod paths;
-mod plain;
 mod read;
 mod rewrite;
 mod salvage;
@@ -45,17 +43,15 @@ mod throttle;
 mod verify;
 mod write;
 
-pub use client::VersionedObject;
+pub use client::{BucketClient, VersionedObject};
 pub use config::BucketConfig;
 pub use error::BucketError;
 pub use format::RunDescriptor;
 pub use paths::WriterIdentity;
-pub use plain::PlainBucket;
 pub use read::{BucketQuery, PendingErasures};
 pub use rewrite::RemovalSpec;
 pub use salvage::RunLoss;
 
-use client::BucketClient;
 use common_model::ids::Epoch;
 use config::BucketSizeLimits;
 use local_index::LocalIndexStore;
@@ -93,10 +89,11 @@ impl BucketStore {
     /// # Errors
     /// Fails if the flags or the credentials are invalid.
     pub fn open(config: &BucketConfig, index_dir: &Path) -> Result<Option<Self>, BucketError> {
-        config.check()?;
-        let Some(url) = config.url() else { return Ok(None) };
+        let Some(client) = BucketClient::open(config)? else {
+            return Ok(None);
+        };
         Ok(Some(Self {
-            client: Arc::new(BucketClient::open(url, config)?),
+            client: Arc::new(client.with_metrics()),
             local_indexes: Arc::new(LocalIndexStore::new(index_dir)),
             reader: Arc::new(BucketReader::new(config)?),
             sizes: BucketSizeLimits::default(),

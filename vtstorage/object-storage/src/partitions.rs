@@ -108,7 +108,7 @@ impl BucketStore {
     /// # Errors
     /// Fails if the request fails.
     pub async fn get_versioned(&self, name: &str) -> Result<Option<VersionedObject>, BucketError> {
-        self.client.get_versioned(name).await
+        self.client.try_get_versioned(name).await
     }
 
     /// Writes a small object if it still matches `expected`, or is still absent if `expected` is `None`. Returns false

@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use vtstorage_engine::store::Engine;
-use vtstorage_object_storage::{BucketConfig, PlainBucket};
+use vtstorage_object_storage::{BucketClient, BucketConfig};
 
 const DEFAULT_TIMEOUT: Period = Period::from_secs(20);
 const DEFAULT_RETRY_PERIOD: Period = Period::from_secs(60);
@@ -89,7 +89,7 @@ impl BackupConfig {
         let applies = |supports: fn(&str) -> bool| url.is_some_and(supports) || !other_url.is_some_and(supports);
         let uses_cloud_flags = applies(|url| !url.starts_with("file:"));
         let uses_region = applies(|url| url.starts_with("s3:"));
-        let bucket = PlainBucket::open(&BucketConfig {
+        let bucket = BucketClient::open(&BucketConfig {
             bucket_url: url.map(str::to_owned),
             bucket_endpoint: self.backup_endpoint.clone().filter(|_| uses_cloud_flags),
             bucket_secrets_dir: self.backup_secrets_dir.clone().filter(|_| uses_cloud_flags),

@@ -8,14 +8,14 @@ use common_model::erasure::sha256;
 use common_server::api::backups::{BackupInfo, BackupState, BackupSummary, LATEST_BACKUP};
 use futures::{StreamExt as _, stream};
 use std::collections::{BTreeMap, BTreeSet};
-use vtstorage_object_storage::PlainBucket;
+use vtstorage_object_storage::BucketClient;
 
 /// The bytes may be damaged on their way, so an object counts as corrupt only if this many downloads are.
 const DOWNLOAD_ATTEMPTS: usize = 2;
 
 #[derive(Clone)]
 pub(super) struct BackupLocation {
-    pub(super) bucket: PlainBucket,
+    pub(super) bucket: BucketClient,
 }
 
 /// The current record of a backup.
@@ -69,7 +69,7 @@ impl BackupCatalog {
 }
 
 impl BackupLocation {
-    pub(super) fn new(bucket: PlainBucket) -> Self {
+    pub(super) fn new(bucket: BucketClient) -> Self {
         Self { bucket }
     }
 

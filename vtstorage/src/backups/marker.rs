@@ -83,7 +83,7 @@ impl BackupLocation {
     async fn marker_versions(&self, deployment: &str) -> Result<Vec<u64>, BackupError> {
         let names = self
             .bucket
-            .list_names(&format!("{MARKERS_FOLDER}/{deployment}"))
+            .list_objects(&format!("{MARKERS_FOLDER}/{deployment}"))
             .await?;
         let mut versions: Vec<u64> = names
             .iter()

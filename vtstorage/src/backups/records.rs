@@ -113,7 +113,7 @@ impl BackupLocation {
     }
 
     async fn list_record_objects(&self) -> Result<Vec<String>, BackupError> {
-        let paths = self.bucket.list_names(RECORDS_FOLDER).await?;
+        let paths = self.bucket.list_objects(RECORDS_FOLDER).await?;
         let prefix = record_path("");
         let objects = paths.iter().filter_map(|path| path.strip_prefix(&prefix));
         let objects = objects.filter(|object| check_backup_name(strip_revision(object)).is_ok());

@@ -38,7 +38,13 @@ enum PutOutcome {
 }
 
 impl BucketClient {
-    pub(crate) async fn get_versioned(&self, name: &str) -> Result<Option<VersionedObject>, BucketError> {
+    /// Reads a small object for [`Self::put_if_unchanged`]. Returns `None` if it does not exist.
+    pub async fn get_versioned(&self, name: &str) -> Result<Option<VersionedObject>, BucketError> {
+        self.retry(|| self.try_get_versioned(name)).await
+    }
+
+    /// Like [`Self::get_versioned`], with a single attempt.
+    pub(crate) async fn try_get_versioned(&self, name: &str) -> Result<Option<VersionedObject>, BucketError> {
         let get = |store: Arc<dyn ObjectStore>, path: Path| async move {
             let object = store.get(&path).await?;
             let version = UpdateVersion {
@@ -56,7 +62,7 @@ impl BucketClient {
 
     /// Writes an object if it still matches `expected`, or is still absent if `expected` is `None`. Returns false
     /// otherwise, unless the object already has this content. Competing writers must therefore write different content.
-    pub(crate) async fn put_if_unchanged(
+    pub async fn put_if_unchanged(
         &self,
         name: &str,
         bytes: Bytes,
@@ -71,7 +77,7 @@ impl BucketClient {
             Err(error) if error.is_denied() && expected.is_none() => Some(error),
             Err(error) => return Err(error),
         };
-        match (self.retry(|| self.get_versioned(name)).await, denial) {
+        match (self.get_versioned(name).await, denial) {
             // The conflict may be with an earlier attempt whose response was lost.
             (Ok(Some(current)), _) => Ok(current.bytes == bytes),
             (Ok(None), None) => Ok(false),
@@ -114,7 +120,7 @@ impl BucketClient {
         let outcome = self.put_with_mode(name, bytes.clone(), mode).await?;
         if outcome == PutOutcome::PreconditionFailed
             && let Some(unquoted) = expected.unquoted_version()
-            && let Some(current) = self.get_versioned(name).await?
+            && let Some(current) = self.try_get_versioned(name).await?
             && current.version == expected.version
         {
             return self.put_with_mode(name, bytes, PutMode::Update(unquoted)).await;
@@ -160,7 +166,7 @@ impl BucketClient {
         if lock.as_ref().is_some_and(|(_, is_busy)| *is_busy) {
             return Ok(false);
         }
-        let current = self.get_versioned(name).await?;
+        let current = self.try_get_versioned(name).await?;
         if current.as_ref().map(|read| &read.bytes) != expected.map(|read| &read.bytes) {
             return Ok(false);
         }

@@ -158,7 +158,7 @@ impl BackupLocation {
     pub(super) async fn list_erasures(&self) -> Result<ErasureListing, BackupError> {
         let parse =
             |name: &String| ErasureObject::from_file_name(name.strip_prefix(ERASURES_FOLDER)?.strip_prefix('/')?);
-        let names = self.bucket.list_names(ERASURES_FOLDER).await?;
+        let names = self.bucket.list_objects(ERASURES_FOLDER).await?;
         Ok(ErasureListing(names.iter().filter_map(parse).collect()))
     }
 
