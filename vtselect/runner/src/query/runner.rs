@@ -27,13 +27,13 @@ use vtselect_genai::ModelPrices;
 
 /// Runs plans on a source within the configured limits. Shared by all query APIs.
 pub struct QueryRunner {
+    options: QueryRunnerOptions,
     /// The storage of this deployment.
     source: Arc<dyn SpanSource>,
     /// Set if other deployments or an archive are configured.
     federation: OnceLock<Arc<Federation>>,
     /// Serves the other requests for several tenants.
     local_federation: Arc<Federation>,
-    max_links: u64,
     pool: Arc<QueryThreadPool>,
     queries: Arc<RunningQueries>,
     admission: QueryAdmission,
@@ -42,13 +42,6 @@ pub struct QueryRunner {
     forwarded_admission: QueryAdmission,
     memory: Arc<QueryMemoryPool>,
     body_memory: Arc<QueryMemoryPool>,
-    max_duration: Duration,
-    slow_query_threshold: Duration,
-    ignores_sampling: bool,
-    sampling_rules: SamplingRules,
-    max_spans_per_trace: usize,
-    allow_partial: AllowPartial,
-    gigabyte_price: Option<GigabytePrice>,
     quotas: Option<Arc<TenantLimiter>>,
     prices: OnceLock<HotReloaded<ModelPrices>>,
     seen_attributes: Arc<SeenAttributes>,
@@ -141,24 +134,17 @@ impl QueryRunner {
             federation: OnceLock::new(),
             local_federation: Arc::new(Federation::local(source.clone())),
             source,
-            max_links: options.max_links,
             pool,
             queries: RunningQueries::new(),
             admission: QueryAdmission::new(options.max_concurrent, options.max_queue_duration),
             forwarded_admission: QueryAdmission::new(options.max_concurrent, options.max_queue_duration),
             body_memory: Arc::new(new_body_memory(&memory)),
             memory: Arc::new(memory),
-            max_duration: options.max_duration,
-            slow_query_threshold: options.slow_query_threshold,
-            ignores_sampling: options.ignores_sampling,
-            sampling_rules: options.sampling_rules,
-            max_spans_per_trace: options.max_spans_per_trace,
-            allow_partial: options.allow_partial,
-            gigabyte_price: options.gigabyte_price,
             quotas: None,
             prices: OnceLock::new(),
             seen_attributes: Arc::default(),
             downsampling_client: OnceLock::new(),
+            options,
         }
     }
 
@@ -209,7 +195,7 @@ impl QueryRunner {
 
     /// Returns the storage price, if it is configured.
     pub fn gigabyte_price(&self) -> Option<GigabytePrice> {
-        self.gigabyte_price
+        self.options.gigabyte_price
     }
 
     /// Returns the thread pool for CPU-intensive work.
@@ -219,7 +205,7 @@ impl QueryRunner {
 
     /// Returns a renderer with the limits of a query, for a result whose session has ended, as after [`Self::run`].
     pub fn renderer(&self, tenant: TenantId) -> ResponseRenderer {
-        let context = QueryContext::with_memory_pool(self.max_duration, usize::MAX, self.memory.clone());
+        let context = QueryContext::with_memory_pool(self.options.max_duration, usize::MAX, self.memory.clone());
         ResponseRenderer::new(self.pool.clone(), tenant, context)
     }
 
@@ -298,7 +284,9 @@ impl QueryRunner {
         timeout: Option<Duration>,
         request: QueryRequest,
     ) -> Result<QuerySession, QueryError> {
-        let timeout = timeout.map_or(self.max_duration, |timeout| timeout.min(self.max_duration));
+        let timeout = timeout.map_or(self.options.max_duration, |timeout| {
+            timeout.min(self.options.max_duration)
+        });
         let mut session = self.new_session(tenant, timeout, request);
         session.permit = Some(
             self.admit(&self.admission, tenant, &session.scope, &session.context)
@@ -316,7 +304,7 @@ impl QueryRunner {
     ) -> Result<QuerySession, QueryError> {
         let mut session = self.begin(tenant, None, request).await?;
         session.local_source = source.clone();
-        session.source = Arc::new(MessageLinkSource::new(source, self.max_links));
+        session.source = Arc::new(MessageLinkSource::new(source, self.options.max_links));
         session.union = None;
         Ok(session)
     }
@@ -328,7 +316,7 @@ impl QueryRunner {
         timeout: Duration,
         request: QueryRequest,
     ) -> Result<QuerySession, QueryError> {
-        let mut session = self.new_session(tenant, timeout.min(self.max_duration), request);
+        let mut session = self.new_session(tenant, timeout.min(self.options.max_duration), request);
         let permit = self
             .admit(&self.forwarded_admission, tenant, &session.scope, &session.context)
             .await?;
@@ -348,7 +336,7 @@ impl QueryRunner {
     /// # Errors
     /// [`QueryError::Overloaded`] if no permit becomes available in time.
     pub async fn acquire_permit(&self, tenant: TenantId, scope: &QueryScope) -> Result<AdmissionPermit, QueryError> {
-        let context = QueryContext::new(self.max_duration, 0);
+        let context = QueryContext::new(self.options.max_duration, 0);
         self.admit(&self.admission, tenant, scope, &context).await
     }
 
@@ -356,7 +344,7 @@ impl QueryRunner {
     fn new_session(&self, tenant: TenantId, timeout: Duration, request: QueryRequest) -> QuerySession {
         let context =
             QueryContext::with_memory_pool(timeout, usize::MAX, self.memory.clone()).with_options(PlanOptions {
-                partial_allowed: self.allow_partial.allows(request.kind, request.allow_partial),
+                partial_allowed: self.options.allow_partial.allows(request.kind, request.allow_partial),
                 ..PlanOptions::default()
             });
         if request.allow_partial == Some(true) {
@@ -364,8 +352,12 @@ impl QueryRunner {
         }
         track_caveats(context.caveats());
         track_cost(context.cost());
-        let max_spans_per_trace = Some(self.max_spans_per_trace).filter(|_| request.allow_partial != Some(false));
-        let allows_partial_numbers = self.allow_partial.allows(ResultKind::Numbers, request.allow_partial);
+        let max_spans_per_trace =
+            Some(self.options.max_spans_per_trace).filter(|_| request.allow_partial != Some(false));
+        let allows_partial_numbers = self
+            .options
+            .allow_partial
+            .allows(ResultKind::Numbers, request.allow_partial);
         let union = self.union_for(tenant, &request);
         let source: Arc<dyn SpanSource> = match &union {
             Some(union) => union.clone(),
@@ -373,7 +365,7 @@ impl QueryRunner {
         };
         let QueryRequest { caller, text, .. } = request;
         QuerySession {
-            source: Arc::new(MessageLinkSource::new(source, self.max_links)),
+            source: Arc::new(MessageLinkSource::new(source, self.options.max_links)),
             union,
             local_source: self.source.clone(),
             scope: caller.scope.clone(),
@@ -386,10 +378,10 @@ impl QueryRunner {
             ),
             context,
             allows_partial_numbers,
-            ignores_sampling: self.ignores_sampling,
-            sampling_rules: self.sampling_rules.clone(),
+            ignores_sampling: self.options.ignores_sampling,
+            sampling_rules: self.options.sampling_rules.clone(),
             max_spans_per_trace,
-            slow_query_threshold: self.slow_query_threshold,
+            slow_query_threshold: self.options.slow_query_threshold,
             prices: self.prices(),
             seen_attributes: self.seen_attributes.clone(),
             latest_usage_keys: Arc::default(),
