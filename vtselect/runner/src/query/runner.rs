@@ -284,9 +284,7 @@ impl QueryRunner {
         timeout: Option<Duration>,
         request: QueryRequest,
     ) -> Result<QuerySession, QueryError> {
-        let timeout = timeout.map_or(self.options.max_duration, |timeout| {
-            timeout.min(self.options.max_duration)
-        });
+        let timeout = timeout.unwrap_or(Duration::MAX).min(self.options.max_duration);
         let mut session = self.new_session(tenant, timeout, request);
         session.permit = Some(
             self.admit(&self.admission, tenant, &session.scope, &session.context)
@@ -342,9 +340,10 @@ impl QueryRunner {
 
     /// Creates a session without a permit and registers it as a running query. Its timeout starts now.
     fn new_session(&self, tenant: TenantId, timeout: Duration, request: QueryRequest) -> QuerySession {
+        let options = &self.options;
         let context =
             QueryContext::with_memory_pool(timeout, usize::MAX, self.memory.clone()).with_options(PlanOptions {
-                partial_allowed: self.options.allow_partial.allows(request.kind, request.allow_partial),
+                partial_allowed: options.allow_partial.allows(request.kind, request.allow_partial),
                 ..PlanOptions::default()
             });
         if request.allow_partial == Some(true) {
@@ -352,12 +351,8 @@ impl QueryRunner {
         }
         track_caveats(context.caveats());
         track_cost(context.cost());
-        let max_spans_per_trace =
-            Some(self.options.max_spans_per_trace).filter(|_| request.allow_partial != Some(false));
-        let allows_partial_numbers = self
-            .options
-            .allow_partial
-            .allows(ResultKind::Numbers, request.allow_partial);
+        let max_spans_per_trace = Some(options.max_spans_per_trace).filter(|_| request.allow_partial != Some(false));
+        let allows_partial_numbers = options.allow_partial.allows(ResultKind::Numbers, request.allow_partial);
         let union = self.union_for(tenant, &request);
         let source: Arc<dyn SpanSource> = match &union {
             Some(union) => union.clone(),
@@ -365,7 +360,7 @@ impl QueryRunner {
         };
         let QueryRequest { caller, text, .. } = request;
         QuerySession {
-            source: Arc::new(MessageLinkSource::new(source, self.options.max_links)),
+            source: Arc::new(MessageLinkSource::new(source, options.max_links)),
             union,
             local_source: self.source.clone(),
             scope: caller.scope.clone(),
@@ -378,10 +373,10 @@ impl QueryRunner {
             ),
             context,
             allows_partial_numbers,
-            ignores_sampling: self.options.ignores_sampling,
-            sampling_rules: self.options.sampling_rules.clone(),
+            ignores_sampling: options.ignores_sampling,
+            sampling_rules: options.sampling_rules.clone(),
             max_spans_per_trace,
-            slow_query_threshold: self.options.slow_query_threshold,
+            slow_query_threshold: options.slow_query_threshold,
             prices: self.prices(),
             seen_attributes: self.seen_attributes.clone(),
             latest_usage_keys: Arc::default(),

@@ -95,8 +95,7 @@ impl DigestRecords {
         let Some(view) = partitions.get(&group.day) else {
             return Ok(());
         };
-        self.context
-            .rocks
-            .put(&view.partition.index, keys::digests(group.epoch, group.number), bytes)
+        let key = keys::digests(group.epoch, group.number);
+        self.context.rocks.put(&view.partition.index, key, bytes)
     }
 }

@@ -8,7 +8,7 @@ use crate::store::disk::blocks::blocks_with_chunks;
 use crate::store::disk::partition::Partition;
 use crate::store::disk::{families, keys};
 use common_model::date::Date;
-use rocksdb::{IteratorMode, ReadOptions, WriteBatch};
+use rocksdb::{IteratorMode, ReadOptions};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -147,12 +147,7 @@ impl Scrubber {
         if rocks.is_full() || position == self.saved_position() {
             return;
         }
-        let saved = rocks.family(families::META).and_then(|meta| {
-            let mut batch = WriteBatch::default();
-            batch.put_cf(&meta, keys::SCRUB_POSITION, position.to_be_bytes());
-            rocks.write(batch)
-        });
-        if let Err(error) = saved {
+        if let Err(error) = rocks.put(families::META, keys::SCRUB_POSITION, position.to_be_bytes()) {
             tracing::debug!(%error, "cannot save the position of the scrub");
         }
     }

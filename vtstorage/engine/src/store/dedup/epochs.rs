@@ -22,8 +22,7 @@ impl SpanDeduplicator {
     }
 
     fn read_epoch_groups(&self) -> Result<EpochGroups, StorageError> {
-        let meta = self.context.rocks.family(families::META)?;
-        let Some(record) = self.context.rocks.db().get_cf(&meta, keys::EPOCH_GROUPS)? else {
+        let Some(record) = self.context.rocks.meta_record(keys::EPOCH_GROUPS)? else {
             return Ok(EpochGroups::default());
         };
         serde_json::from_slice(&record).map_err(|error| StorageError::corrupt("epoch groups", error.to_string()))

@@ -39,10 +39,8 @@ impl Engine {
     /// # Errors
     /// On a disk error.
     pub async fn erasure_list(&self, id: ErasureId) -> Result<Option<Bytes>, StorageError> {
-        Ok(self
-            .blocking(move |inner| inner.eraser.erasure_list(id))
-            .await?
-            .map(Bytes::from))
+        let text = self.blocking(move |inner| inner.eraser.erasure_list(id)).await?;
+        Ok(text.map(Bytes::from))
     }
 
     /// Installs the tombstones of those requests whose lists are stored here, and durably hides the listed data from

@@ -2,7 +2,6 @@
 
 use super::{HintLog, record};
 use crate::store::disk::families;
-use rocksdb::WriteBatch;
 use vtstorage_disk::error::StorageError;
 
 impl HintLog {
@@ -35,8 +34,6 @@ impl HintLog {
         if self.context.rocks.db().get_pinned_cf(&hints, key)?.is_none() {
             return Ok(());
         }
-        let mut batch = WriteBatch::default();
-        batch.put_cf(&hints, key, record);
-        self.context.rocks.write(batch)
+        self.context.rocks.put(families::HINTS, key, record)
     }
 }

@@ -1,7 +1,7 @@
 //! The on-disk format of a hint: a write for another node, stored as it was received.
 
 use crate::store::wal::slots::RequestSlots;
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use common_cluster::{ReplicaWrite, RequestPart};
 use common_model::ids::{Epoch, RequestId, TenantId};
 use vtstorage_disk::error::StorageError;
@@ -48,24 +48,22 @@ fn corrupt(reason: &str) -> StorageError {
     StorageError::corrupt("hint", reason)
 }
 
-fn read(record: &[u8]) -> Option<ReplicaWrite> {
-    let ([_, compression_flag], rest) = record.split_first_chunk::<2>()?;
-    let (tenant, rest) = rest.split_first_chunk::<8>()?;
-    let (epoch, rest) = rest.split_first_chunk::<4>()?;
-    let (length, rest) = rest.split_first_chunk::<4>()?;
-    let (count, mut rest) = rest.split_first_chunk::<4>()?;
+fn read(mut record: &[u8]) -> Option<ReplicaWrite> {
+    let _version = record.try_get_u8().ok()?;
+    let compression_flag = record.try_get_u8().ok()?;
+    let tenant = TenantId(record.try_get_u64().ok()?);
+    let epoch = Epoch(record.try_get_u32().ok()?);
+    let length = record.try_get_u32().ok()?;
     let mut parts = Vec::new();
-    for _ in 0..u32::from_be_bytes(*count) {
-        let (part, after) = read_part(rest)?;
-        parts.push(part);
-        rest = after;
+    for _ in 0..record.try_get_u32().ok()? {
+        parts.push(read_part(&mut record)?);
     }
     Some(ReplicaWrite {
-        tenant: TenantId(u64::from_be_bytes(*tenant)),
-        epoch: Epoch(u32::from_be_bytes(*epoch)),
+        tenant,
+        epoch,
         parts,
-        length: u32::from_be_bytes(*length),
-        payload: Bytes::copy_from_slice(rest),
+        length,
+        payload: Bytes::copy_from_slice(record),
         compressed: match compression_flag {
             0 => false,
             1 => true,
@@ -74,21 +72,15 @@ fn read(record: &[u8]) -> Option<ReplicaWrite> {
     })
 }
 
-fn read_part(rest: &[u8]) -> Option<(RequestPart, &[u8])> {
-    let (id, rest) = rest.split_first_chunk::<16>()?;
-    let (bytes, rest) = rest.split_first_chunk::<4>()?;
-    let (length, rest) = rest.split_first_chunk::<2>()?;
-    let length = usize::from(u16::from_be_bytes(*length));
-    let (slots, rest) = rest.split_at_checked(length.min(MAX_SLOT_SET_BYTES))?;
+fn read_part(record: &mut &[u8]) -> Option<RequestPart> {
+    let id = RequestId(record.try_get_u128().ok()?);
+    let bytes = record.try_get_u32().ok()?;
+    let length = usize::from(record.try_get_u16().ok()?);
+    let slots = record.split_off(..length.min(MAX_SLOT_SET_BYTES))?;
     let RequestSlots::Some(slots) = RequestSlots::from_bytes(slots)? else {
         return None;
     };
-    let part = RequestPart {
-        id: RequestId(u128::from_be_bytes(*id)),
-        slots,
-        bytes: u32::from_be_bytes(*bytes),
-    };
-    Some((part, rest))
+    Some(RequestPart { id, slots, bytes })
 }
 
 #[cfg(test)]

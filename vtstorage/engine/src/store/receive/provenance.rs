@@ -5,7 +5,7 @@
 //! same sealed entry cannot. The record makes no claim that any row exists, so deletions need not update it, and losing
 //! it only causes the contents of spans to be compared, which is slower.
 
-use crate::store::disk::{families, keys};
+use crate::store::disk::keys;
 use crate::store::inner::StoreInner;
 use common_cluster::{Extent, SlotSet};
 use common_model::ids::Epoch;
@@ -54,8 +54,7 @@ impl StoreInner {
     }
 
     fn copied_entries(&self) -> Result<Vec<CopiedEntry>, StorageError> {
-        let meta = self.rocks.family(families::META)?;
-        let record = self.rocks.db().get_cf(&meta, keys::COPIED_ENTRIES)?;
+        let record = self.rocks.meta_record(keys::COPIED_ENTRIES)?;
         let entries = record.and_then(|record| serde_json::from_slice::<Vec<CopiedEntry>>(&record).ok());
         Ok(entries.unwrap_or_default())
     }

@@ -18,7 +18,6 @@ use common_model::date::Date;
 use common_model::erasure::TombstoneSet;
 use common_model::otlp::write::MessageWriter;
 use common_model::span::dedup::DedupMode;
-use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtstorage_disk::error::{SpaceShortage, StorageError};
@@ -201,11 +200,7 @@ impl StoreInner {
         }
         let now = self.context.now();
         let record = codec.encode_derived_record(&batch, now)?;
-        let write_wal = |sequence| {
-            let mut write = WriteBatch::default();
-            write.put_cf(&self.rocks.family(families::WAL)?, keys::sequence(sequence), &record);
-            self.rocks.write(write)
-        };
+        let write_wal = |sequence| self.rocks.put(families::WAL, keys::sequence(sequence), &record);
         self.heads
             .append(head, record.len() as u64, write_wal, |head, candidates| {
                 let outcome = deduplicator.deduplicate_batch(head, candidates, DedupMode::Complete);

@@ -89,11 +89,8 @@ impl UsageMeter {
         if self.disk.is_read_only() {
             return Ok(());
         }
-        self.context.rocks.put(
-            families::META,
-            keys::usage_recorded_before(BlockUsage::VERSION),
-            keys::sequence(id.0),
-        )
+        let key = keys::usage_recorded_before(BlockUsage::VERSION);
+        self.context.rocks.put(families::META, key, keys::sequence(id.0))
     }
 
     /// Returns false if the block still needs a record.
@@ -130,8 +127,7 @@ impl UsageMeter {
         let Some((view, record)) = view.zip(record) else {
             return Ok(());
         };
-        self.context
-            .rocks
-            .put(&view.partition.index, keys::block_usage(id)?, record)
+        let key = keys::block_usage(id)?;
+        self.context.rocks.put(&view.partition.index, key, record)
     }
 }
