@@ -7,20 +7,15 @@ use bytes::Bytes;
 use common_cluster::{Slot, SlotSet};
 use common_model::date::Date;
 use parking_lot::Mutex;
-use quick_cache::Weighter;
-use quick_cache::sync::Cache;
 use std::collections::HashSet;
-use std::hash::Hash;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use vtstorage_format::block::{BlockHeader, BlockId, BlockLocation, PageCache};
+use vtstorage_format::cache::SizeLimitedCache;
 
 /// Cold blocks get their ids when their manifest is read. The ids are far above those of any local store, and are never
 /// reused.
 static NEXT_BLOCK_ID: AtomicU64 = AtomicU64::new(1 << 63);
-
-/// Approximate memory overhead per cache entry, in bytes.
-const ENTRY_OVERHEAD: u64 = 128;
 
 /// Returns the first of `count` consecutive ids.
 pub(super) fn allocate_block_ids(count: usize) -> BlockId {
@@ -111,41 +106,6 @@ pub(super) enum BucketCacheKey {
     Stream(BlockId, usize),
 }
 
-#[derive(Clone)]
-struct StoredSizeWeighter;
-
-impl<K, V> Weighter<K, (V, u64)> for StoredSizeWeighter {
-    fn weight(&self, _: &K, (_, bytes): &(V, u64)) -> u64 {
-        bytes + ENTRY_OVERHEAD
-    }
-}
-
-/// A cache whose values are inserted together with their size.
-pub(super) struct SizeLimitedCache<K, V>(Cache<K, (V, u64), StoredSizeWeighter>);
-
-impl<K: Eq + Hash, V: Clone> SizeLimitedCache<K, V> {
-    /// `typical_value_bytes` determines the number of shards. A cache for large values needs few, because a value that
-    /// is larger than a shard is not kept.
-    fn new(bytes: u64, typical_value_bytes: u64) -> Self {
-        let values = usize::try_from(bytes / typical_value_bytes)
-            .unwrap_or(usize::MAX)
-            .max(16);
-        Self(Cache::with_weighter(values, bytes, StoredSizeWeighter))
-    }
-
-    pub(super) fn get(&self, key: &K) -> Option<V> {
-        self.0.get(key).map(|(value, _)| value)
-    }
-
-    pub(super) fn contains(&self, key: &K) -> bool {
-        self.0.contains_key(key)
-    }
-
-    pub(super) fn insert(&self, key: K, value: V, bytes: usize) {
-        self.0.insert(key, (value, bytes as u64));
-    }
-}
-
 pub(super) struct BucketCaches {
     /// Keyed by manifest name.
     pub(super) runs: SizeLimitedCache<String, Arc<OpenRun>>,
@@ -179,8 +139,8 @@ impl BucketCaches {
     }
 
     pub(super) fn bytes(&self) -> u64 {
-        let read = self.runs.0.weight() + self.downloads.0.weight() + self.pieces.0.weight();
-        read + self.headers.0.weight() + self.names.0.weight() + self.masks.0.weight() + self.pages.bytes()
+        let read = self.runs.bytes() + self.downloads.bytes() + self.pieces.bytes();
+        read + self.headers.bytes() + self.names.bytes() + self.masks.bytes() + self.pages.bytes()
     }
 
     pub(super) fn may_hold_other_runs(&self, runs: &[RunDescriptor]) -> bool {

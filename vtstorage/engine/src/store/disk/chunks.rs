@@ -7,33 +7,12 @@ use super::rocks::RocksStore;
 use crate::store::policy::cache_budget::CacheBudget;
 use bytes::Bytes;
 use common_model::date::Date;
-use quick_cache::Weighter;
-use quick_cache::sync::Cache;
 use rocksdb::ReadOptions;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{Block, BlockHeader, BlockId, CachePolicy, ChunkId, ChunkSource, PageCache};
+use vtstorage_format::cache::SizeLimitedCache;
 
-#[derive(Clone)]
-struct ChunkWeighter;
-
-impl Weighter<(BlockId, ChunkId), Bytes> for ChunkWeighter {
-    fn weight(&self, _key: &(BlockId, ChunkId), chunk: &Bytes) -> u64 {
-        chunk.len() as u64 + ENTRY_OVERHEAD_BYTES
-    }
-}
-
-#[derive(Clone)]
-struct HeaderWeighter;
-
-impl Weighter<BlockId, Arc<BlockHeader>> for HeaderWeighter {
-    fn weight(&self, _key: &BlockId, header: &Arc<BlockHeader>) -> u64 {
-        header.memory_bytes() as u64 + ENTRY_OVERHEAD_BYTES
-    }
-}
-
-/// Approximate memory overhead of a cache entry, in bytes.
-const ENTRY_OVERHEAD_BYTES: u64 = 100;
 /// Approximate size of a chunk, used to size the cache's table initially.
 const TYPICAL_CHUNK_BYTES: u64 = 32 << 10;
 
@@ -43,15 +22,15 @@ const TYPICAL_HEADER_BYTES: u64 = 16 << 10;
 /// Chunks and headers of all blocks.
 pub(crate) struct ChunkStore {
     rocks: Arc<RocksStore>,
-    cache: Cache<(BlockId, ChunkId), Bytes, ChunkWeighter>,
+    cache: SizeLimitedCache<(BlockId, ChunkId), Bytes>,
     pages: PageCache,
-    headers: Cache<BlockId, Arc<BlockHeader>, HeaderWeighter>,
+    headers: SizeLimitedCache<BlockId, Arc<BlockHeader>>,
 }
 
 impl std::fmt::Debug for ChunkStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ChunkStore")
-            .field("cached", &self.cache.len())
+            .field("cached_bytes", &self.cache.bytes())
             .finish_non_exhaustive()
     }
 }
@@ -59,16 +38,11 @@ impl std::fmt::Debug for ChunkStore {
 impl ChunkStore {
     /// Creates a store whose caches are limited to `sizes`.
     pub(crate) fn new(rocks: Arc<RocksStore>, sizes: CacheBudget) -> Self {
-        let items = |bytes: u64, typical| usize::try_from(bytes / typical).unwrap_or(usize::MAX).max(16);
         Self {
             rocks,
-            cache: Cache::with_weighter(items(sizes.chunks, TYPICAL_CHUNK_BYTES), sizes.chunks, ChunkWeighter),
+            cache: SizeLimitedCache::new(sizes.chunks, TYPICAL_CHUNK_BYTES),
             pages: PageCache::new(sizes.pages),
-            headers: Cache::with_weighter(
-                items(sizes.headers, TYPICAL_HEADER_BYTES),
-                sizes.headers,
-                HeaderWeighter,
-            ),
+            headers: SizeLimitedCache::new(sizes.headers, TYPICAL_HEADER_BYTES),
         }
     }
 
@@ -80,12 +54,13 @@ impl ChunkStore {
 
     /// Returns the size of the cached headers.
     pub(crate) fn header_bytes(&self) -> usize {
-        usize::try_from(self.headers.weight()).unwrap_or(usize::MAX)
+        usize::try_from(self.headers.bytes()).unwrap_or(usize::MAX)
     }
 
     /// Adds the header of a block to the cache.
     pub(crate) fn cache_header(&self, block: BlockId, header: Arc<BlockHeader>) {
-        self.headers.insert(block, header);
+        let bytes = header.memory_bytes();
+        self.headers.insert(block, header, bytes);
     }
 
     /// Reads the header of a block, bypassing the cache.
@@ -113,7 +88,7 @@ impl ChunkStore {
 
     /// Returns the combined size of the chunk cache and the page cache.
     pub(crate) fn cached_bytes(&self) -> u64 {
-        self.cache.weight() + self.pages.bytes()
+        self.cache.bytes() + self.pages.bytes()
     }
 
     /// Reads chunks of a block, bypassing the cache.
@@ -174,7 +149,7 @@ impl ChunkSource for ChunkStore {
             for (chunk, entry) in chunk_ids.iter().zip(&mut found).filter(|(_, entry)| entry.is_none()) {
                 *entry = read.next();
                 if let (Some(bytes), CachePolicy::Fill) = (&entry, caching) {
-                    self.cache.insert((block, *chunk), bytes.clone());
+                    self.cache.insert((block, *chunk), bytes.clone(), bytes.len());
                 }
             }
         }
@@ -186,7 +161,7 @@ impl ChunkSource for ChunkStore {
             return Ok(header);
         }
         let header = self.read_header(day, block)?;
-        self.headers.insert(block, header.clone());
+        self.cache_header(block, header.clone());
         Ok(header)
     }
 
