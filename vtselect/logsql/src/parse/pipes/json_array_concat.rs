@@ -1,11 +1,12 @@
 //! `json_array_concat "," from f as r`: joins the items of a JSON array into one string.
 
+use super::unpack::source_field;
 use std::fmt;
 
 use super::{PipeSyntax, QuotedIfKeyword, write_name};
 use crate::parse::Result;
 use crate::parse::cursor::LogsqlCursor;
-use crate::parse::fields::{MESSAGE, at_any_or_end, name};
+use crate::parse::fields::{MESSAGE, at_any_or_end, result_name};
 
 /// Joins the items of a JSON array.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,16 +26,8 @@ impl PipeSyntax for JsonArrayConcatPipe {
         } else {
             c.value("a delimiter")?
         };
-        let from = if c.eat("from") || !at_any_or_end(c, &["as"]) {
-            name(c)?
-        } else {
-            MESSAGE.to_owned()
-        };
-        let result = if c.eat("as") || !c.at_part_end() {
-            name(c)?
-        } else {
-            from.clone()
-        };
+        let from = source_field(c, &["as"])?;
+        let result = result_name(c, &from)?;
         Ok(Self {
             delimiter,
             from,

@@ -299,7 +299,7 @@ impl fmt::Display for QuotedIfKeyword<'_> {
 }
 
 /// Writes ` limit N`, unless the limit is 0.
-fn write_limit(f: &mut fmt::Formatter<'_>, limit: u64) -> fmt::Result {
+pub(super) fn write_limit(f: &mut fmt::Formatter<'_>, limit: u64) -> fmt::Result {
     if limit == 0 {
         Ok(())
     } else {

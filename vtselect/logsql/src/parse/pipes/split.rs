@@ -1,11 +1,12 @@
 //! `split "," from f as r`: splits a string into a JSON array.
 
+use super::unpack::source_field;
 use std::fmt;
 
 use super::{PipeSyntax, QuotedIfKeyword, write_name};
 use crate::parse::Result;
 use crate::parse::cursor::LogsqlCursor;
-use crate::parse::fields::{MESSAGE, at_any_or_end, name};
+use crate::parse::fields::{MESSAGE, result_name};
 
 /// Splits a string.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,16 +25,8 @@ impl PipeSyntax for SplitPipe {
             return Err(c.expected("a separator"));
         }
         let separator = c.value("a separator")?;
-        let from = if c.eat("from") || !at_any_or_end(c, &["as"]) {
-            name(c)?
-        } else {
-            MESSAGE.to_owned()
-        };
-        let result = if c.eat("as") || !c.at_part_end() {
-            name(c)?
-        } else {
-            from.clone()
-        };
+        let from = source_field(c, &["as"])?;
+        let result = result_name(c, &from)?;
         Ok(Self {
             separator,
             from,

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use super::limited::write_limit;
 use super::{FieldListArgs, StatsArgsSyntax};
 use crate::ast::CommaSeparated;
 use crate::parse::Result;
 use crate::parse::cursor::LogsqlCursor;
 use crate::parse::fields::limit;
+use crate::parse::pipes::write_limit;
 use crate::parse::pipes::{SortField, sort_fields};
 
 /// Specifies which fields to encode as JSON, and optionally a row order and a limit.

@@ -1,5 +1,6 @@
 //! Stats function arguments of the form `(a, b*) limit N`.
 
+use crate::parse::pipes::write_limit;
 use std::fmt;
 
 use super::{FieldListArgs, StatsArgsSyntax};
@@ -57,13 +58,5 @@ impl fmt::Display for CountUniqArgs {
         let names: Vec<_> = self.fields.iter().map(|name| MaybeQuoted(name)).collect();
         write!(f, "({})", CommaSeparated(&names))?;
         write_limit(f, self.limit)
-    }
-}
-
-pub(super) fn write_limit(f: &mut fmt::Formatter<'_>, limit: u64) -> fmt::Result {
-    if limit == 0 {
-        Ok(())
-    } else {
-        write!(f, " limit {limit}")
     }
 }
