@@ -2,7 +2,7 @@
 # A mutation test for LogsQL pipes: turns one pipe at a time into a no-op, and expects one of its examples in tests/languages/logsql.txt to
 # fail. Run it under with-env.sh.
 #
-# It compiles once, with three added lines that read the pipe's name from BROKEN_PIPE. They are in the checkout only during the build; a
+# It compiles once, with an added line that reads the pipe's name from BROKEN_PIPE. It is in the checkout only during the build; a
 # copy of the checkout would recompile all crates.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -12,9 +12,7 @@ restore() { sed -i '/\/\/ break-pipes.sh$/d' "$table"; }
 restore # in case an earlier run was killed
 trap restore EXIT
 sed -i '/^pub(super) fn build(/a\
-    struct Broken; // break-pipes.sh\
-    impl BlockTransform for Broken { fn apply(&mut self, _: &mut RowBlock) {} } // break-pipes.sh\
-    if std::env::var("BROKEN_PIPE").is_ok_and(|name| name == node.name()) { return Ok(block(Broken)); } // break-pipes.sh' "$table"
+    if std::env::var("BROKEN_PIPE").is_ok_and(|name| name == node.name()) { return Ok(block(&(), |_, _| {})); } // break-pipes.sh' "$table"
 grep -q BROKEN_PIPE "$table" || { echo "$table has no function build() any more" >&2; exit 1; }
 tests=$(cargo test --workspace --locked --test answers --no-run --message-format=json-render-diagnostics |
   sed -n 's/.*"executable":"\([^"]*\/answers-[^"]*\)".*/\1/p')

@@ -2,11 +2,8 @@
 
 use hashbrown::HashMap;
 
-use super::rows::RowColumn;
+use super::rows::{OUTPUT_BLOCK_ROWS, RowColumn};
 use super::{ArcStr, ExecError, MemoryReservation, RowBlock, RowBlockSink, RowDemand};
-
-/// Number of rows per output block.
-const OUTPUT_BLOCK_ROWS: usize = 1_024;
 
 /// Buffered rows, addressed by index. The columns are the union of all rows' columns, in order of first appearance.
 #[derive(Debug, Default)]

@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+/// Approximate number of rows per block in the output of a pipe that builds its own blocks.
+pub(super) const OUTPUT_BLOCK_ROWS: usize = 1_024;
+
 /// A shared string. It is cheap to clone, because values repeat and pass through many pipes.
 pub type ArcStr = Arc<str>;
 

@@ -2,40 +2,21 @@
 
 use std::borrow::Cow;
 
+use super::PipeCondition;
 use super::per_block::update_column;
-use super::{BlockTransform, PipeCondition};
 use crate::ast::pipes;
 use crate::exec::RowBlock;
 use common_plan::query::number_patterns::{NUMBER_PLACEHOLDER, collapse_numbers};
 
-pub(super) struct CollapseNumsExec {
-    args: pipes::CollapseNumsPipe,
-    condition: PipeCondition,
-}
-
-impl CollapseNumsExec {
-    pub(super) fn new(args: &pipes::CollapseNumsPipe, condition: PipeCondition) -> Self {
-        let args = args.clone();
-        Self { args, condition }
-    }
-}
-
-impl BlockTransform for CollapseNumsExec {
-    fn apply(&mut self, rows: &mut RowBlock) {
-        let prettify = self.args.prettify;
-        update_column(
-            rows,
-            &self.args.field,
-            &self.condition.mask(rows),
-            |value| match collapse_numbers(value) {
-                Cow::Owned(text) if prettify => Cow::Owned(prettify_placeholders(text)),
-                text if prettify && text.contains(NUMBER_PLACEHOLDER) => {
-                    Cow::Owned(prettify_placeholders(text.into_owned()))
-                }
-                text => text,
-            },
-        );
-    }
+pub(super) fn apply(args: &pipes::CollapseNumsPipe, condition: &PipeCondition, rows: &mut RowBlock) {
+    let mask = condition.mask(rows);
+    update_column(rows, &args.field, &mask, |value| match collapse_numbers(value) {
+        Cow::Owned(text) if args.prettify => Cow::Owned(prettify_placeholders(text)),
+        text if args.prettify && text.contains(NUMBER_PLACEHOLDER) => {
+            Cow::Owned(prettify_placeholders(text.into_owned()))
+        }
+        text => text,
+    });
 }
 
 /// Merges placeholder sequences that form an id, address, time or date into a single placeholder.

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 
-use super::BlockTransform;
 use super::condition::ConditionMask;
 use super::per_block::update_column;
 use crate::ast::pipes;
@@ -10,18 +9,8 @@ use crate::exec::RowBlock;
 
 const ESCAPE_PREFIX: &str = "\u{1b}[";
 
-pub(super) struct DecolorizeExec(pipes::DecolorizePipe);
-
-impl DecolorizeExec {
-    pub(super) fn new(args: &pipes::DecolorizePipe) -> Self {
-        Self(args.clone())
-    }
-}
-
-impl BlockTransform for DecolorizeExec {
-    fn apply(&mut self, rows: &mut RowBlock) {
-        update_column(rows, &self.0.field, &ConditionMask::All, strip_colors);
-    }
+pub(super) fn apply(args: &pipes::DecolorizePipe, rows: &mut RowBlock) {
+    update_column(rows, &args.field, &ConditionMask::All, strip_colors);
 }
 
 /// Removes color sequences. An unterminated sequence extends to the end of the string.

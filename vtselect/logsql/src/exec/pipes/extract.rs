@@ -1,38 +1,17 @@
 //! `extract`: extracts fields from a string using a pattern of literals and placeholders.
 
+use super::PipeCondition;
 use super::overwrite::resolve_overwrite;
-use super::{BlockTransform, PipeCondition};
 use crate::ast::pipes;
 use crate::exec::{ArcStr, RowBlock};
 use crate::pattern::PatternStep;
 use vtselect_go_formats::logfmt::parse_quoted;
 
-pub(super) struct ExtractExec {
-    args: pipes::ExtractPipe,
-    condition: PipeCondition,
-}
-
-impl ExtractExec {
-    pub(super) fn new(args: &pipes::ExtractPipe, condition: PipeCondition) -> Self {
-        let args = args.clone();
-        Self { args, condition }
-    }
-}
-
-impl BlockTransform for ExtractExec {
-    fn apply(&mut self, rows: &mut RowBlock) {
-        let steps = &self.args.steps;
-        let names: Vec<&str> = named_steps(steps).map(|step| step.field.as_str()).collect();
-        let extract = |value: &str| extract_values(steps, value).into_iter().map(ArcStr::from).collect();
-        extract_columns(
-            rows,
-            &self.args.from,
-            &names,
-            &self.condition,
-            self.args.overwrite,
-            extract,
-        );
-    }
+pub(super) fn apply(args: &pipes::ExtractPipe, condition: &PipeCondition, rows: &mut RowBlock) {
+    let steps = &args.steps;
+    let names: Vec<&str> = named_steps(steps).map(|step| step.field.as_str()).collect();
+    let extract = |value: &str| extract_values(steps, value).into_iter().map(ArcStr::from).collect();
+    extract_columns(rows, &args.from, &names, condition, args.overwrite, extract);
 }
 
 /// Applies `extract` to the field `from` and stores the results, one per name, in the fields `names`.

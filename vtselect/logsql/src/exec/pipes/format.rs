@@ -4,9 +4,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
+use super::PipeCondition;
 use super::overwrite::resolve_overwrite;
 use super::unix_time::parse_unix_time;
-use super::{BlockTransform, PipeCondition};
 use crate::ast::pipes;
 use crate::exec::groups::ColumnSlice;
 use crate::exec::{ArcStr, RowBlock, json};
@@ -15,48 +15,34 @@ use crate::value::{format_duration, format_float, format_ipv4, format_rfc3339, p
 /// The characters that `urlencode` escapes. A space becomes `+` instead.
 const URL_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b' ');
 
-pub(super) struct FormatExec {
-    args: pipes::FormatPipe,
-    condition: PipeCondition,
-}
-
-impl FormatExec {
-    pub(super) fn new(args: &pipes::FormatPipe, condition: PipeCondition) -> Self {
-        let args = args.clone();
-        Self { args, condition }
-    }
-}
-
-impl BlockTransform for FormatExec {
-    fn apply(&mut self, rows: &mut RowBlock) {
-        let mask = self.condition.mask(rows);
-        let steps = &self.args.steps;
-        let fields: Vec<ColumnSlice<'_>> = steps
-            .iter()
-            .map(|step| ColumnSlice::for_field(rows, &step.field))
-            .collect();
-        let text = |row: usize| {
-            let mut text = String::new();
-            for (step, values) in steps.iter().zip(&fields) {
-                text.push_str(&step.prefix);
-                if !step.field.is_empty() {
-                    write_value(&mut text, &step.option, values.get(row));
-                }
+pub(super) fn apply(args: &pipes::FormatPipe, condition: &PipeCondition, rows: &mut RowBlock) {
+    let mask = condition.mask(rows);
+    let steps = &args.steps;
+    let fields: Vec<ColumnSlice<'_>> = steps
+        .iter()
+        .map(|step| ColumnSlice::for_field(rows, &step.field))
+        .collect();
+    let text = |row: usize| {
+        let mut text = String::new();
+        for (step, values) in steps.iter().zip(&fields) {
+            text.push_str(&step.prefix);
+            if !step.field.is_empty() {
+                write_value(&mut text, &step.option, values.get(row));
             }
-            ArcStr::from(text)
-        };
-        let originals = ColumnSlice::for_field(rows, &self.args.result);
-        let value = |row: usize| {
-            let original = originals.get_cloned(row);
-            if mask.contains(row) {
-                resolve_overwrite(self.args.overwrite, &original, text(row))
-            } else {
-                original
-            }
-        };
-        let values = (0..rows.len()).map(value).collect();
-        rows.set(&self.args.result, values);
-    }
+        }
+        ArcStr::from(text)
+    };
+    let originals = ColumnSlice::for_field(rows, &args.result);
+    let value = |row: usize| {
+        let original = originals.get_cloned(row);
+        if mask.contains(row) {
+            resolve_overwrite(args.overwrite, &original, text(row))
+        } else {
+            original
+        }
+    };
+    let values = (0..rows.len()).map(value).collect();
+    rows.set(&args.result, values);
 }
 
 /// Writes a value in the format that `option` selects, or unchanged if it cannot be converted.

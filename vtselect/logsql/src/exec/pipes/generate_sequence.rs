@@ -1,9 +1,8 @@
 //! `generate_sequence`: discards the input and emits rows numbered from 0.
 
 use crate::ast::{MESSAGE, pipes};
+use crate::exec::rows::OUTPUT_BLOCK_ROWS;
 use crate::exec::{ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
-
-const OUTPUT_BLOCK_ROWS: u64 = 1_024;
 
 pub(super) struct GenerateSequenceExec {
     rows: u64,
@@ -23,7 +22,7 @@ impl PipeExec for GenerateSequenceExec {
     fn finish(&mut self, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
         let mut next = 0;
         while next < self.rows {
-            let end = self.rows.min(next + OUTPUT_BLOCK_ROWS);
+            let end = self.rows.min(next + OUTPUT_BLOCK_ROWS as u64);
             let numbers: Vec<_> = (next..end).map(|n| n.to_string().into()).collect();
             let mut rows = RowBlock::new(numbers.len());
             rows.set(MESSAGE, numbers);

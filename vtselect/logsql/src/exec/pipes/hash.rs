@@ -2,23 +2,12 @@
 
 use xxhash_rust::xxh64::xxh64;
 
-use super::BlockTransform;
 use super::per_block::derive_column;
 use crate::ast::pipes::FieldFunctionPipe;
 use crate::exec::RowBlock;
 
-pub(super) struct HashExec(FieldFunctionPipe);
-
-impl HashExec {
-    pub(super) fn new(args: &FieldFunctionPipe) -> Self {
-        Self(args.clone())
-    }
-}
-
-impl BlockTransform for HashExec {
-    fn apply(&mut self, rows: &mut RowBlock) {
-        derive_column(rows, &self.0.field, &self.0.result, |value| {
-            (xxh64(value.as_bytes(), 0) & ((1 << 53) - 1)).to_string().into()
-        });
-    }
+pub(super) fn apply(args: &FieldFunctionPipe, rows: &mut RowBlock) {
+    derive_column(rows, &args.field, &args.result, |value| {
+        (xxh64(value.as_bytes(), 0) & ((1 << 53) - 1)).to_string().into()
+    });
 }

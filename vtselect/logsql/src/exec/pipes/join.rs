@@ -3,11 +3,8 @@
 use crate::ast::pipes;
 use crate::exec::groups::{ColumnSlice, GroupKeyTable};
 use crate::exec::row_store::RowStore;
-use crate::exec::rows::RowColumn;
+use crate::exec::rows::{OUTPUT_BLOCK_ROWS, RowColumn};
 use crate::exec::{ArcStr, ExecContext, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
-
-/// Number of rows per output block.
-const OUTPUT_BLOCK_ROWS: usize = 1_024;
 
 pub(super) struct JoinExec {
     args: pipes::JoinPipe,

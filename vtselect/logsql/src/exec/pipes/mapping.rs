@@ -3,63 +3,34 @@
 //! An exact source name that no row has clears its target. A prefix pattern applies only to the fields a row has: where
 //! the row has no source value, the target is unchanged.
 
-use super::BlockTransform;
 use crate::ast::{FieldPattern, pipes};
 use crate::exec::rows::RowColumn;
 use crate::exec::{ArcStr, RowBlock};
 
-type FieldMappings = Vec<(FieldPattern, FieldPattern)>;
-
-pub(super) struct CopyExec {
-    pairs: FieldMappings,
-}
-
-pub(super) struct RenameExec {
-    pairs: FieldMappings,
-}
-
-impl CopyExec {
-    pub(super) fn new(args: &pipes::FieldMappingPipe) -> Self {
-        let pairs = args.pairs.clone();
-        Self { pairs }
-    }
-}
-
-impl RenameExec {
-    pub(super) fn new(args: &pipes::FieldMappingPipe) -> Self {
-        let pairs = args.pairs.clone();
-        Self { pairs }
-    }
-}
-
-impl BlockTransform for CopyExec {
-    fn apply(&mut self, rows: &mut RowBlock) {
-        for (from, to) in &self.pairs {
-            if from.prefix().is_some() {
-                for (name, target) in targets(rows, from, to) {
-                    let values = rows.column(&name).map(|column| column.values.clone());
-                    set_non_empty(rows, &target, values.unwrap_or_default());
-                }
-            } else if from != to {
-                match rows.column(from.as_str()).map(|column| column.values.clone()) {
-                    Some(values) => rows.set(to.as_str(), values),
-                    None => drop(rows.remove(to.as_str())),
-                }
+pub(super) fn copy(args: &pipes::FieldMappingPipe, rows: &mut RowBlock) {
+    for (from, to) in &args.pairs {
+        if from.prefix().is_some() {
+            for (name, target) in targets(rows, from, to) {
+                let values = rows.column(&name).map(|column| column.values.clone());
+                set_non_empty(rows, &target, values.unwrap_or_default());
+            }
+        } else if from != to {
+            match rows.column(from.as_str()).map(|column| column.values.clone()) {
+                Some(values) => rows.set(to.as_str(), values),
+                None => drop(rows.remove(to.as_str())),
             }
         }
     }
 }
 
-impl BlockTransform for RenameExec {
-    fn apply(&mut self, rows: &mut RowBlock) {
-        for (from, to) in &self.pairs {
-            if from.prefix().is_some() {
-                rename_all(rows, from, to);
-            } else if from != to {
-                rows.remove(to.as_str());
-                if let Some(column) = rows.columns.iter_mut().find(|column| &*column.name == from.as_str()) {
-                    column.name = to.as_str().into();
-                }
+pub(super) fn rename(args: &pipes::FieldMappingPipe, rows: &mut RowBlock) {
+    for (from, to) in &args.pairs {
+        if from.prefix().is_some() {
+            rename_all(rows, from, to);
+        } else if from != to {
+            rows.remove(to.as_str());
+            if let Some(column) = rows.columns.iter_mut().find(|column| &*column.name == from.as_str()) {
+                column.name = to.as_str().into();
             }
         }
     }

@@ -1,34 +1,17 @@
 //! `math`: evaluates arithmetic on the fields of a row. Non-numeric values are NaN.
 
-use super::BlockTransform;
 use super::number::MathNumber;
 use crate::ast::pipes::{self, MathExpr, MathFunc};
 use crate::exec::{ArcStr, RowBlock};
 
-pub(super) struct MathExec {
-    args: pipes::MathPipe,
-    now: i64,
-}
-
-impl MathExec {
-    /// `now` is in Unix nanoseconds.
-    pub(super) fn new(args: &pipes::MathPipe, now: i64) -> Self {
-        Self {
-            args: args.clone(),
-            now,
-        }
-    }
-}
-
-impl BlockTransform for MathExec {
-    fn apply(&mut self, rows: &mut RowBlock) {
-        for entry in &self.args.entries {
-            let evaluator = MathEvaluator { rows, now: self.now };
-            let numbers = evaluator.evaluate(&entry.expr);
-            let values = numbers.into_iter().map(|number| ArcStr::from(number.to_string()));
-            let values = values.collect();
-            rows.set(&entry.result, values);
-        }
+/// `now` is in Unix nanoseconds.
+pub(super) fn apply(args: &pipes::MathPipe, now: i64, rows: &mut RowBlock) {
+    for entry in &args.entries {
+        let evaluator = MathEvaluator { rows, now };
+        let numbers = evaluator.evaluate(&entry.expr);
+        let values = numbers.into_iter().map(|number| ArcStr::from(number.to_string()));
+        let values = values.collect();
+        rows.set(&entry.result, values);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Pipe executors, one per file, and the mapping from AST nodes to executors.
 //!
-//! To add a pipe, add a file and a line in `build`. Most pipes process one block at a time (`PerBlockExec`). The
+//! To add a pipe, add a file and a line in `build`. Most pipes process one block at a time (`block`). The
 //! others buffer rows, groups or counts and track the memory for them.
 
 mod blocks_count;
@@ -55,7 +55,9 @@ pub use facets::FacetsBuilder;
 use super::{ExecContext, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink};
 use crate::ast::Pipe as PipeNode;
 use condition::PipeCondition;
-use per_block::{BlockTransform, PerBlockExec};
+use pack::PackFormat;
+use per_block::{block, block_if};
+use unpack::UnpackFormat;
 
 /// Distinct value tuples whose rows have already been counted.
 pub trait CountedTuples {
@@ -88,58 +90,53 @@ pub fn emit_from_counts(
 pub(super) fn build(node: &PipeNode, context: &ExecContext) -> Result<Box<dyn PipeExec>, ExecError> {
     let memory = || MemoryReservation::new(&context.query, node.name());
     let condition = |filter| PipeCondition::new(filter, context);
+    let now = context.now;
     Ok(match node {
         PipeNode::BlocksCount(args) => Box::new(blocks_count::BlocksCountExec::new(args)),
-        PipeNode::Coalesce(args) => block(coalesce::CoalesceExec::new(args)),
-        PipeNode::CollapseNums(args) => block(collapse_nums::CollapseNumsExec::new(args, condition(&args.condition)?)),
-        PipeNode::Copy(args) => block(mapping::CopyExec::new(args)),
-        PipeNode::Decolorize(args) => block(decolorize::DecolorizeExec::new(args)),
-        PipeNode::Delete(args) => block(delete::DeleteExec::new(args)),
-        PipeNode::DropEmptyFields(_) => block(drop_empty_fields::DropEmptyFieldsExec),
-        PipeNode::Extract(args) => block(extract::ExtractExec::new(args, condition(&args.condition)?)),
-        PipeNode::ExtractRegexp(args) => block(extract_regexp::ExtractRegexpExec::new(
-            args,
-            condition(&args.condition)?,
-        )),
+        PipeNode::Coalesce(args) => block(args, coalesce::apply),
+        PipeNode::CollapseNums(args) => block_if(args, condition(&args.condition)?, collapse_nums::apply),
+        PipeNode::Copy(args) => block(args, mapping::copy),
+        PipeNode::Decolorize(args) => block(args, decolorize::apply),
+        PipeNode::Delete(args) => block(args, delete::apply),
+        PipeNode::DropEmptyFields(args) => block(args, drop_empty_fields::apply),
+        PipeNode::Extract(args) => block_if(args, condition(&args.condition)?, extract::apply),
+        PipeNode::ExtractRegexp(args) => block_if(args, condition(&args.condition)?, extract_regexp::apply),
         PipeNode::Facets(args) => Box::new(facets::FacetsExec::new(args, memory())),
         PipeNode::FieldNames(args) => Box::new(field_names::FieldNamesExec::new(args, memory())),
         PipeNode::FieldValues(args) => Box::new(field_values::new(args, memory())),
-        PipeNode::Fields(args) => block(fields::KeepFieldsExec::new(args)),
+        PipeNode::Fields(args) => block(args, fields::apply),
         PipeNode::Filter(args) => Box::new(filter::FilterExec::new(args, context)?),
         PipeNode::First(args) => sort::new(&args.to_first_sort(), memory()),
-        PipeNode::Format(args) => block(format::FormatExec::new(args, condition(&args.condition)?)),
+        PipeNode::Format(args) => block_if(args, condition(&args.condition)?, format::apply),
         PipeNode::GenerateSequence(args) => Box::new(generate_sequence::GenerateSequenceExec::new(args)),
-        PipeNode::Hash(args) => block(hash::HashExec::new(args)),
+        PipeNode::Hash(args) => block(args, hash::apply),
         PipeNode::Join(args) => Box::new(join::JoinExec::new(args, context, memory())),
-        PipeNode::JsonArrayConcat(args) => block(json_array_concat::JsonArrayConcatExec::new(args)),
-        PipeNode::JsonArrayLen(args) => block(json_array_len::JsonArrayLenExec::new(args)),
+        PipeNode::JsonArrayConcat(args) => block(args, json_array_concat::apply),
+        PipeNode::JsonArrayLen(args) => block(args, json_array_len::apply),
         PipeNode::Last(args) => sort::new(&args.to_last_sort(), memory()),
-        PipeNode::Len(args) => block(len::LenExec::new(args)),
+        PipeNode::Len(args) => block(args, len::apply),
         PipeNode::Limit(args) => Box::new(limit::LimitExec::new(args)),
-        PipeNode::Math(args) => block(math::MathExec::new(args, context.now)),
+        PipeNode::Math(args) => block(args, move |args, rows| math::apply(args, now, rows)),
         PipeNode::Offset(args) => Box::new(offset::OffsetExec::new(args)),
-        PipeNode::PackJson(args) => block(pack::PackExec::json(args)),
-        PipeNode::PackLogfmt(args) => block(pack::PackExec::logfmt(args)),
-        PipeNode::Rename(args) => block(mapping::RenameExec::new(args)),
-        PipeNode::Replace(args) => block(replace::ReplaceExec::new(args, condition(&args.condition)?)),
-        PipeNode::ReplaceRegexp(args) => block(replace::ReplaceRegexpExec::new(args, condition(&args.condition)?)),
+        PipeNode::PackJson(args) => block(args, |args, rows| pack::apply(args, PackFormat::Json, rows)),
+        PipeNode::PackLogfmt(args) => block(args, |args, rows| pack::apply(args, PackFormat::Logfmt, rows)),
+        PipeNode::Rename(args) => block(args, mapping::rename),
+        PipeNode::Replace(args) => block_if(args, condition(&args.condition)?, replace::substring),
+        PipeNode::ReplaceRegexp(args) => block_if(args, condition(&args.condition)?, replace::regexp),
         PipeNode::RunningStats(args) => Box::new(running_stats::RunningStatsExec::running(args, memory())),
-        PipeNode::Sample(args) => block(sample::SampleExec::new(args)),
+        PipeNode::Sample(args) => block(args, sample::apply),
         PipeNode::Sort(args) => sort::new(args, memory()),
-        PipeNode::Split(args) => block(split::SplitExec::new(args)),
+        PipeNode::Split(args) => block(args, split::apply),
         PipeNode::Stats(args) => Box::new(stats::StatsExec::new(args, context, memory())?),
-        PipeNode::TimeAdd(args) => block(time_add::TimeAddExec::new(args)),
+        PipeNode::TimeAdd(args) => block(args, time_add::apply),
         PipeNode::Top(args) => Box::new(top::TopExec::new(args, memory())),
         PipeNode::TotalStats(args) => Box::new(running_stats::RunningStatsExec::total(args, memory())),
         PipeNode::Union(args) => Box::new(union_pipe::UnionExec::new(args, context)),
         PipeNode::Uniq(args) => Box::new(uniq::UniqExec::new(args, memory())),
-        PipeNode::UnpackJson(args) => block(unpack::UnpackExec::json(args, condition(&args.condition)?)),
-        PipeNode::UnpackLogfmt(args) => block(unpack::UnpackExec::logfmt(args, condition(&args.condition)?)),
-        PipeNode::UnpackSyslog(args) => {
-            let condition = condition(&args.condition)?;
-            block(unpack::UnpackExec::syslog(args, condition, context.now))
-        }
-        PipeNode::UnpackWords(args) => block(unpack_words::UnpackWordsExec::new(args)),
+        PipeNode::UnpackJson(args) => unpack::new(args, UnpackFormat::Json, condition(&args.condition)?),
+        PipeNode::UnpackLogfmt(args) => unpack::new(args, UnpackFormat::Logfmt, condition(&args.condition)?),
+        PipeNode::UnpackSyslog(args) => unpack::new_syslog(args, condition(&args.condition)?, now),
+        PipeNode::UnpackWords(args) => block(args, unpack_words::apply),
         PipeNode::Unroll(args) => Box::new(unroll::UnrollExec::new(args, condition(&args.condition)?)),
         PipeNode::BlockStats(_)
         | PipeNode::QueryStats(_)
@@ -149,7 +146,10 @@ pub(super) fn build(node: &PipeNode, context: &ExecContext) -> Result<Box<dyn Pi
     })
 }
 
-/// Wraps a per-block transform in a pipe executor.
-fn block<T: BlockTransform + 'static>(transform: T) -> Box<dyn PipeExec> {
-    Box::new(PerBlockExec(transform))
+/// A limit of 0 means unlimited.
+fn limit_or_max(limit: u64) -> usize {
+    match limit {
+        0 => usize::MAX,
+        limit => usize::try_from(limit).unwrap_or(usize::MAX),
+    }
 }

@@ -1,47 +1,28 @@
 //! `pack_json`, `pack_logfmt`: serialize the fields of a row into one string.
 
-use super::BlockTransform;
 use crate::ast::pipes;
 use crate::exec::rows::RowColumn;
 use crate::exec::{RowBlock, json, logfmt};
 
-pub(super) struct PackExec {
-    args: pipes::PackPipe,
-    json: bool,
+#[derive(Clone, Copy)]
+pub(super) enum PackFormat {
+    Json,
+    Logfmt,
 }
 
-impl PackExec {
-    pub(super) fn json(args: &pipes::PackPipe) -> Self {
-        let args = args.clone();
-        Self { args, json: true }
-    }
-
-    pub(super) fn logfmt(args: &pipes::PackPipe) -> Self {
-        let args = args.clone();
-        Self { args, json: false }
-    }
-
-    fn selects(&self, column: &RowColumn) -> bool {
-        let fields = &self.args.fields;
-        fields.is_empty() || fields.iter().any(|pattern| pattern.matches(&column.name))
-    }
-}
-
-impl BlockTransform for PackExec {
-    fn apply(&mut self, rows: &mut RowBlock) {
-        let columns: Vec<&RowColumn> = rows.columns.iter().filter(|column| self.selects(column)).collect();
-        let pack = |row: usize| {
-            let fields = columns.iter().filter_map(|column| {
-                let value = column.values.get(row)?;
-                Some((&*column.name, &**value))
-            });
-            if self.json {
-                json::encode_object(fields)
-            } else {
-                logfmt::write(fields)
-            }
-        };
-        let values = (0..rows.len()).map(|row| pack(row).into()).collect();
-        rows.set(&self.args.result, values);
-    }
+pub(super) fn apply(args: &pipes::PackPipe, format: PackFormat, rows: &mut RowBlock) {
+    let selects = |name: &str| args.fields.is_empty() || args.fields.iter().any(|pattern| pattern.matches(name));
+    let columns: Vec<&RowColumn> = rows.columns.iter().filter(|column| selects(&column.name)).collect();
+    let pack = |row: usize| {
+        let fields = columns.iter().filter_map(|column| {
+            let value = column.values.get(row)?;
+            Some((&*column.name, &**value))
+        });
+        match format {
+            PackFormat::Json => json::encode_object(fields),
+            PackFormat::Logfmt => logfmt::write(fields),
+        }
+    };
+    let values = (0..rows.len()).map(|row| pack(row).into()).collect();
+    rows.set(&args.result, values);
 }

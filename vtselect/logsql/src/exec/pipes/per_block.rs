@@ -3,20 +3,35 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use super::condition::ConditionMask;
+use super::condition::{ConditionMask, PipeCondition};
 use crate::exec::{ArcStr, ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
-/// An in-place transformation that depends only on the current block.
-pub(super) trait BlockTransform: Send {
-    fn apply(&mut self, rows: &mut RowBlock);
+/// Returns the executor of a pipe that applies `transform` to each block in place.
+pub(super) fn block<A: Clone + Send + 'static>(
+    args: &A,
+    transform: impl Fn(&A, &mut RowBlock) + Send + 'static,
+) -> Box<dyn PipeExec> {
+    let args = args.clone();
+    Box::new(PerBlockExec { args, transform })
 }
 
-/// Adapts a block transform to the pipe interface.
-pub(super) struct PerBlockExec<T>(pub(super) T);
+/// Like [`block`], for a pipe that takes an `if` condition.
+pub(super) fn block_if<A: Clone + Send + 'static>(
+    args: &A,
+    condition: PipeCondition,
+    transform: fn(&A, &PipeCondition, &mut RowBlock),
+) -> Box<dyn PipeExec> {
+    block(args, move |args, rows| transform(args, &condition, rows))
+}
 
-impl<T: BlockTransform> PipeExec for PerBlockExec<T> {
+struct PerBlockExec<A, F> {
+    args: A,
+    transform: F,
+}
+
+impl<A: Send, F: Fn(&A, &mut RowBlock) + Send> PipeExec for PerBlockExec<A, F> {
     fn push(&mut self, mut rows: RowBlock, out: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
-        self.0.apply(&mut rows);
+        (self.transform)(&self.args, &mut rows);
         out(rows)
     }
 }

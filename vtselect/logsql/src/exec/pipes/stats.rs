@@ -5,12 +5,10 @@ use super::condition::ConditionMask;
 use super::per_block::MemoizedFn;
 use crate::ast::pipes::{self, StatsGroupBy};
 use crate::exec::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
+use crate::exec::rows::OUTPUT_BLOCK_ROWS;
 use crate::exec::stats::{State, StatsFunction, StatsInputColumns, build_function};
 use crate::exec::{ArcStr, ExecContext, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 use crate::value::{format_rfc3339, parse_rfc3339};
-
-/// Number of groups per output block.
-const OUTPUT_BLOCK_ROWS: usize = 1_024;
 
 pub(super) struct StatsExec {
     by: Vec<StatsGroupBy>,

@@ -1,13 +1,11 @@
 //! `uniq`: returns the distinct values of the given fields, in order of first appearance.
 
-use super::CountedTuples;
+use super::{CountedTuples, limit_or_max};
 use crate::ast::pipes;
 use crate::exec::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
+use crate::exec::rows::OUTPUT_BLOCK_ROWS;
 use crate::exec::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 use common_model::invariant::DebugUnwrap;
-
-/// Number of rows per output block.
-const OUTPUT_BLOCK_ROWS: usize = 1_024;
 
 /// Collects distinct tuples, with their row counts if requested. Without counts, new tuples are emitted immediately.
 pub(super) struct UniqExec {
@@ -29,7 +27,7 @@ impl UniqExec {
     /// hits each.
     pub(super) fn for_fields(by: Vec<String>, hits: Option<String>, limit: u64, memory: MemoryReservation) -> Self {
         Self {
-            limit: max_tuples(limit),
+            limit: limit_or_max(limit),
             groups: GroupKeyTable::new(by.len()),
             counts: Vec::new(),
             over_limit: false,
@@ -94,14 +92,6 @@ impl UniqExec {
     }
 }
 
-/// A limit of 0 means unlimited.
-fn max_tuples(limit: u64) -> usize {
-    match limit {
-        0 => usize::MAX,
-        limit => usize::try_from(limit).unwrap_or(usize::MAX),
-    }
-}
-
 /// Emits tuples from precomputed counts, in the same form as [`UniqExec`].
 pub(super) fn emit_from_counts(
     hits: Option<&str>,
@@ -110,7 +100,7 @@ pub(super) fn emit_from_counts(
     out: &mut RowBlockSink<'_>,
 ) -> Result<(), ExecError> {
     let len = counted.counts().len();
-    let limit = max_tuples(limit);
+    let limit = limit_or_max(limit);
     let tuples: Vec<usize> = (0..len.min(limit)).collect();
     for block in tuples.chunks(OUTPUT_BLOCK_ROWS) {
         let mut rows = counted.rows(block);

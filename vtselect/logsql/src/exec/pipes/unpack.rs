@@ -1,109 +1,81 @@
 //! `unpack_json`, `unpack_logfmt`, `unpack_syslog`: parse a string and add its fields to the row.
 
 use super::overwrite::RowFieldWriter;
-use super::{BlockTransform, PipeCondition};
+use super::{PipeCondition, block};
 use crate::ast::{FieldPattern, pipes};
 use crate::exec::syslog::{self, SyslogClock};
-use crate::exec::{ArcStr, RowBlock, json, logfmt};
-
-pub(super) struct UnpackExec {
-    args: pipes::UnpackPipe,
-    condition: PipeCondition,
-    format: UnpackFormat,
-}
+use crate::exec::{ArcStr, PipeExec, RowBlock, json, logfmt};
 
 /// The format of the source string.
-enum UnpackFormat {
+#[derive(Clone, Copy)]
+pub(super) enum UnpackFormat {
     Json,
     Logfmt,
     Syslog(SyslogClock),
 }
 
-impl UnpackExec {
-    pub(super) fn json(args: &pipes::UnpackPipe, condition: PipeCondition) -> Self {
-        let args = args.clone();
-        Self {
-            args,
-            condition,
-            format: UnpackFormat::Json,
-        }
-    }
-
-    pub(super) fn logfmt(args: &pipes::UnpackPipe, condition: PipeCondition) -> Self {
-        let args = args.clone();
-        Self {
-            args,
-            condition,
-            format: UnpackFormat::Logfmt,
-        }
-    }
-
-    /// `now` is in Unix nanoseconds.
-    pub(super) fn syslog(args: &pipes::UnpackSyslogPipe, condition: PipeCondition, now: i64) -> Self {
-        let overwrite = if args.keep_original_fields {
-            pipes::OverwriteMode::KeepOriginal
-        } else {
-            pipes::OverwriteMode::Always
-        };
-        Self {
-            args: pipes::UnpackPipe {
-                condition: None,
-                from: args.from.clone(),
-                fields: Vec::new(),
-                result_prefix: args.result_prefix.clone(),
-                overwrite,
-            },
-            condition,
-            format: UnpackFormat::Syslog(SyslogClock {
-                now,
-                offset: args.offset.as_ref().map_or(0, |(offset, _)| *offset),
-            }),
-        }
-    }
-
-    /// Parses `text` and returns the requested fields under their output names.
-    fn parse_fields(&self, text: &str) -> Vec<(ArcStr, ArcStr)> {
-        let found = match &self.format {
-            UnpackFormat::Json if !json::begins_with(text, '{') => return Vec::new(),
-            UnpackFormat::Json => json::object_fields(text, json::MAX_FIELD_NAME_BYTES).unwrap_or_default(),
-            UnpackFormat::Logfmt if text.is_empty() => return Vec::new(),
-            UnpackFormat::Logfmt => logfmt::parse(text),
-            UnpackFormat::Syslog(clock) => syslog::parse(text, *clock),
-        };
-        let fields = &self.args.fields;
-        let missing = fields
-            .iter()
-            .map(FieldPattern::as_str)
-            .filter(|name| !name.ends_with('*') && found.iter().all(|(other, _)| other != name))
-            .map(|name| (name, ""));
-        let requested = found
-            .iter()
-            .map(|(name, value)| (name.as_str(), value.as_str()))
-            .filter(|(name, _)| fields.is_empty() || fields.iter().any(|pattern| pattern.matches(name)));
-        let prefix = self.args.result_prefix.as_str();
-        requested
-            .chain(missing)
-            .map(|(name, value)| (format!("{prefix}{name}").into(), value.into()))
-            .collect()
-    }
+pub(super) fn new(args: &pipes::UnpackPipe, format: UnpackFormat, condition: PipeCondition) -> Box<dyn PipeExec> {
+    block(args, move |args, rows| apply(args, format, &condition, rows))
 }
 
-impl BlockTransform for UnpackExec {
-    fn apply(&mut self, rows: &mut RowBlock) {
-        let Some(source) = rows.column(&self.args.from).map(|column| column.values.clone()) else {
-            return;
-        };
-        let mask = self.condition.mask(rows);
-        let mut writer = RowFieldWriter::new(rows, self.args.overwrite);
-        let mut last: Option<(ArcStr, Vec<(ArcStr, ArcStr)>)> = None;
-        for (row, text) in source.into_iter().enumerate().filter(|(row, _)| mask.contains(*row)) {
-            if last.as_ref().is_none_or(|(seen, _)| *seen != text) {
-                let fields = self.parse_fields(&text);
-                last = Some((text, fields));
-            }
-            for (name, value) in last.iter().flat_map(|(_, fields)| fields) {
-                writer.set(row, name, value.clone());
-            }
+/// `now` is in Unix nanoseconds.
+pub(super) fn new_syslog(args: &pipes::UnpackSyslogPipe, condition: PipeCondition, now: i64) -> Box<dyn PipeExec> {
+    let overwrite = if args.keep_original_fields {
+        pipes::OverwriteMode::KeepOriginal
+    } else {
+        pipes::OverwriteMode::Always
+    };
+    let unpack = pipes::UnpackPipe {
+        condition: None,
+        from: args.from.clone(),
+        fields: Vec::new(),
+        result_prefix: args.result_prefix.clone(),
+        overwrite,
+    };
+    let offset = args.offset.as_ref().map_or(0, |(offset, _)| *offset);
+    new(&unpack, UnpackFormat::Syslog(SyslogClock { now, offset }), condition)
+}
+
+/// Parses `text` and returns the requested fields under their output names.
+fn parse_fields(args: &pipes::UnpackPipe, format: UnpackFormat, text: &str) -> Vec<(ArcStr, ArcStr)> {
+    let found = match format {
+        UnpackFormat::Json if !json::begins_with(text, '{') => return Vec::new(),
+        UnpackFormat::Json => json::object_fields(text, json::MAX_FIELD_NAME_BYTES).unwrap_or_default(),
+        UnpackFormat::Logfmt if text.is_empty() => return Vec::new(),
+        UnpackFormat::Logfmt => logfmt::parse(text),
+        UnpackFormat::Syslog(clock) => syslog::parse(text, clock),
+    };
+    let fields = &args.fields;
+    let missing = fields
+        .iter()
+        .map(FieldPattern::as_str)
+        .filter(|name| !name.ends_with('*') && found.iter().all(|(other, _)| other != name))
+        .map(|name| (name, ""));
+    let requested = found
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.as_str()))
+        .filter(|(name, _)| fields.is_empty() || fields.iter().any(|pattern| pattern.matches(name)));
+    let prefix = args.result_prefix.as_str();
+    requested
+        .chain(missing)
+        .map(|(name, value)| (format!("{prefix}{name}").into(), value.into()))
+        .collect()
+}
+
+fn apply(args: &pipes::UnpackPipe, format: UnpackFormat, condition: &PipeCondition, rows: &mut RowBlock) {
+    let Some(source) = rows.column(&args.from).map(|column| column.values.clone()) else {
+        return;
+    };
+    let mask = condition.mask(rows);
+    let mut writer = RowFieldWriter::new(rows, args.overwrite);
+    let mut last: Option<(ArcStr, Vec<(ArcStr, ArcStr)>)> = None;
+    for (row, text) in source.into_iter().enumerate().filter(|(row, _)| mask.contains(*row)) {
+        if last.as_ref().is_none_or(|(seen, _)| *seen != text) {
+            let fields = parse_fields(args, format, &text);
+            last = Some((text, fields));
+        }
+        for (name, value) in last.iter().flat_map(|(_, fields)| fields) {
+            writer.set(row, name, value.clone());
         }
     }
 }

@@ -2,11 +2,8 @@
 
 use super::PipeCondition;
 use crate::ast::pipes;
-use crate::exec::rows::RowColumn;
+use crate::exec::rows::{OUTPUT_BLOCK_ROWS, RowColumn};
 use crate::exec::{ArcStr, ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand, json};
-
-/// Approximate number of rows per output block.
-const OUTPUT_BLOCK_ROWS: usize = 1_024;
 
 pub(super) struct UnrollExec {
     by: Vec<String>,
