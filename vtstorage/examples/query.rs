@@ -492,7 +492,7 @@ fn describe(result: QueryResult) -> String {
         QueryResult::AttributeNames(names) => format!("{} names", names.len()),
         QueryResult::Columns { spans, stats } => format!("{} columns, {stats:?}", spans.len()),
         QueryResult::Summaries { found, stats } => format!("{} summaries, {stats:?}", found.len()),
-        QueryResult::Reserved(reserved) => match *reserved {},
+        QueryResult::Reserved(reserved) => match reserved {},
         QueryResult::Rows { parts, stats } => {
             format!("{} rows, {stats:?}", parts.iter().map(|part| part.len()).sum::<usize>())
         }
