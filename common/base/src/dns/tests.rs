@@ -100,7 +100,7 @@ async fn the_first_address_that_accepts_is_used() {
 
     let stream = connect_to_any(&[closed_addr, open_addr]).await.unwrap();
     assert_eq!(stream.peer_addr().unwrap(), open_addr);
-    let error = connect("127.0.0.1", closed_addr.port()).await.unwrap_err();
+    let error = connect_to_any(&[closed_addr]).await.unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
     assert_eq!(resolve("[::1]", 7).await.unwrap(), ["[::1]:7".parse().unwrap()]);
 }
