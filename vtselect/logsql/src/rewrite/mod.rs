@@ -15,8 +15,7 @@ pub use typed_values::InvalidComparison;
 
 use super::ast::{FieldPattern, LogsqlQuery, Pipe};
 use super::parse::{ParseContext, correct_typos};
-
-const TIME: &str = "_time";
+use crate::fields::TIME;
 
 /// Returns the correction of a mistyped span query, if it is unambiguous and valid.
 pub fn corrected_query(text: &str, context: &ParseContext) -> Option<String> {

@@ -160,26 +160,19 @@ impl TraceQlParser {
             return Ok(PipelineFragment::Stages(before));
         }
         let offset = self.offset();
-        Ok(match self.parse_fragment(0)? {
-            PipelineFragment::Spans(spans) => {
-                before.push(TraceQlStage::Spans(spans));
-                PipelineFragment::Stages(before)
-            }
-            PipelineFragment::Stages(stages) => {
-                before.extend(stages);
-                PipelineFragment::Stages(before)
-            }
-            PipelineFragment::Comparison(stage) => {
-                before.push(stage);
-                PipelineFragment::Stages(before)
-            }
+        match self.parse_fragment(0)? {
+            PipelineFragment::Spans(spans) => before.push(TraceQlStage::Spans(spans)),
+            PipelineFragment::Stages(stages) => before.extend(stages),
+            PipelineFragment::Comparison(stage) => before.push(stage),
             PipelineFragment::Scalar(scalar) if scalar.depends_on_spans() => {
-                PipelineFragment::Scalar(SpansetScalarExpr::Pipeline(before, scalar.into()))
+                let scalar = SpansetScalarExpr::Pipeline(before, scalar.into());
+                return Ok(PipelineFragment::Scalar(scalar));
             }
             PipelineFragment::Scalar(_) | PipelineFragment::Metrics(_) => {
                 return Err(RawParseError::expected(offset, "a stage", "a number"));
             }
-        })
+        }
+        Ok(PipelineFragment::Stages(before))
     }
 
     /// Parses `by(...)`, `select(...)` or `coalesce()`, if one comes next.

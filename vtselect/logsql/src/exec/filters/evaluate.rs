@@ -11,6 +11,7 @@ use super::fields::FieldComparison;
 use super::time::RowTimePredicate;
 use crate::ast::StreamSelector;
 use crate::exec::{ArcStr, RowBlock};
+use crate::fields::{STREAM, TIME};
 
 /// A node of an executable filter.
 #[derive(Debug, Clone)]
@@ -37,11 +38,6 @@ pub(super) enum LogsqlFilterNode {
     Stream(Arc<StreamSelector>),
     Time(RowTimePredicate),
 }
-
-/// Name of the field that holds a row's timestamp.
-const TIME_FIELD: &str = "_time";
-/// Name of the field that holds a row's stream name.
-const STREAM_FIELD: &str = "_stream";
 
 impl LogsqlFilterNode {
     pub(super) fn narrow(&self, rows: &RowBlock, keep: &mut [bool]) {
@@ -70,8 +66,8 @@ impl LogsqlFilterNode {
                     keep.fill(false);
                 }
             }
-            Self::Stream(selector) => narrow_by_value(rows, STREAM_FIELD, keep, |name| selector.matches_name(name)),
-            Self::Time(test) => narrow_by_value(rows, TIME_FIELD, keep, |time| test.matches(time)),
+            Self::Stream(selector) => narrow_by_value(rows, STREAM, keep, |name| selector.matches_name(name)),
+            Self::Time(test) => narrow_by_value(rows, TIME, keep, |time| test.matches(time)),
         }
     }
 }

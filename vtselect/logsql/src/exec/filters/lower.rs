@@ -9,9 +9,7 @@ use super::fields::{FieldComparison, FieldRelation};
 use super::time::RowTimePredicate;
 use crate::ast::{FieldTest, FilterValues, LogsqlFilter, StreamIdFilter, StreamSelector};
 use crate::exec::ExecError;
-
-/// Name of the field that holds a row's stream id.
-const STREAM_ID_FIELD: &str = "_stream_id";
+use crate::fields::STREAM_ID;
 
 pub(super) fn lower_filter(filter: &LogsqlFilter) -> Result<LogsqlFilterNode, ExecError> {
     Ok(match filter {
@@ -135,7 +133,7 @@ fn lower_stream_selector(selector: &StreamSelector) -> LogsqlFilterNode {
 fn lower_stream_ids(ids: &StreamIdFilter) -> Result<LogsqlFilterNode, ExecError> {
     match ids {
         StreamIdFilter::List(ids) => Ok(LogsqlFilterNode::Text {
-            field: STREAM_ID_FIELD.to_owned(),
+            field: STREAM_ID.to_owned(),
             test: Box::new(TextFilter::In(ids.iter().map(ToString::to_string).collect()).compile()),
         }),
         StreamIdFilter::Query(_) => Err(unresolved_subquery_error()),

@@ -7,11 +7,10 @@ use crate::exec::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
 use crate::exec::row_store::RowStore;
 use crate::exec::rows::RowColumn;
 use crate::exec::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use crate::fields::TIME;
 use crate::value::{format_float, parse_number, parse_rfc3339};
 use common_model::invariant::DebugUnwrap;
 use common_plan::query::natural_order::compare_values;
-
-const TIME_FIELD: &str = "_time";
 
 /// Buffers all rows until the end of the input.
 pub(super) struct RunningStatsExec {
@@ -46,7 +45,7 @@ impl RunningStatsExec {
 
     /// Returns the row indexes of each group, sorted by time. Rows without a timestamp come last.
     fn sorted_groups(&self) -> Vec<Vec<usize>> {
-        let times: Vec<Option<i64>> = match self.store.columns().iter().find(|column| &*column.name == TIME_FIELD) {
+        let times: Vec<Option<i64>> = match self.store.columns().iter().find(|column| &*column.name == TIME) {
             Some(column) => column.values.iter().map(|value| parse_rfc3339(value)).collect(),
             None => vec![None; self.store.len()],
         };
