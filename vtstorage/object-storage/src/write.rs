@@ -10,16 +10,15 @@ use super::throttle::ColdWorkThrottle;
 use super::{BucketStore, COLD_EPOCH};
 use common_cluster::{Extent, SlotSet};
 use common_model::date::Date;
-use common_model::time::UnixNanos;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::schedule::PoolThrottle as _;
 use std::cell::Cell;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use vtstorage_disk::error::StorageError;
-use vtstorage_engine::store::{Engine, StoreView, VariantSelector, background};
+use vtstorage_engine::store::{Engine, StepFilter, StoreView, VariantSelector, background};
 use vtstorage_format::batch::SpanBatch;
-use vtstorage_format::block::{BlockOptions, CachePolicy, SlotRowSelection, StoredBlock, encode};
-use vtstorage_format::rows::{RowSet, RowSource as _};
+use vtstorage_format::block::{BlockOptions, CachePolicy, StoredBlock, encode};
 
 /// Rows that take this much memory form a block regardless of their number, because a block is read whole even for a
 /// single trace.
@@ -107,29 +106,20 @@ pub(super) fn rows_to_upload(
     block: &StoredBlock,
     extent: &Extent,
 ) -> Result<Vec<SpanBatch>, StorageError> {
-    let slots = extent.slots_at(block.epoch());
-    if slots.is_empty() {
+    if extent.slots_at(block.epoch()).is_empty() {
         return Ok(Vec::new());
     }
+    let filter = StepFilter {
+        extent: extent.clone(),
+        starts: TimeRange::ALL,
+    };
     let open = block.open()?;
-    let current = view.current_rows_of_block(block);
     let mut rows = open.rows(CachePolicy::NoFill);
-    let mut batches = Vec::new();
-    let tenants = block.summary.tenants.iter();
-    for tenant in tenants.filter(|tenant| view.retains(**tenant, block.day)) {
-        let mut kept = match rows.rows_in_slots(*tenant, extent.slots, &slots)? {
-            SlotRowSelection::Nothing => continue,
-            SlotRowSelection::All => RowSet::from_range(rows.row_count(), rows.tenant_rows(*tenant)),
-            SlotRowSelection::Some(kept) => kept,
-        };
-        if let Some(current) = &current {
-            kept.intersect(current);
-        }
-        if !kept.is_empty() {
-            batches.push(rows.read_rows(&kept.ranges())?);
-        }
-    }
-    Ok(batches)
+    let by_tenant = filter.current_block_rows(view, block, &mut rows)?;
+    by_tenant
+        .iter()
+        .map(|(_, kept)| rows.read_rows(&kept.ranges()))
+        .collect()
 }
 
 /// Blocking access to the bucket, for a job on a background thread.

@@ -118,6 +118,6 @@ pub use setup::failpoint::{Failpoint, FailpointConfig};
 pub use setup::rollup_config::RollupConfig;
 pub use span_codec::RowEdits;
 pub use standalone::{UNLIMITED_RETENTION, UnusedStore};
-pub(crate) use step_filter::StepFilter;
+pub use step_filter::StepFilter;
 pub use usage::{StoredBytes, UsageMeter};
 pub use write::{WriteExemptions, restrict_to_slots};

@@ -17,9 +17,9 @@ const NANOS_PER_MINUTE: u64 = 60_000_000_000;
 
 /// The spans of an extent that start within a time range.
 #[derive(Clone, Debug)]
-pub(crate) struct StepFilter {
-    pub(crate) extent: Extent,
-    pub(crate) starts: TimeRange,
+pub struct StepFilter {
+    pub extent: Extent,
+    pub starts: TimeRange,
 }
 
 impl StepFilter {
@@ -90,7 +90,7 @@ impl StepFilter {
     }
 
     /// Returns the matching rows of a block that the view includes, for each tenant that has any.
-    pub(crate) fn current_block_rows(
+    pub fn current_block_rows(
         &self,
         view: &StoreView,
         block: &StoredBlock,
