@@ -74,30 +74,18 @@ pub(super) fn search(
         let found = top_traces_in_source(query, &mut query.head_rows(head)?, spec, state.top.threshold())?;
         state.add(query, found.unwrap_or_default())?;
     }
-    let TopTracesState {
-        top,
-        reserved_bytes: reserved,
-    } = search_blocks(query, spec, state)?;
-    // From here on, the caller reserves memory for the traces.
-    query.context.release(reserved);
-    Ok(top.into_sorted())
-}
-
-fn search_blocks(
-    query: &Arc<LeafQuery>,
-    spec: TraceSearchSpec,
-    state: TopTracesState,
-) -> Result<TopTracesState, StorageError> {
     let scan = Arc::new(TraceSearchScan {
         query: query.clone(),
         spec,
         state: Mutex::new(state),
     });
     let shared = scan.clone();
-    let blocks = query.candidate_blocks_in(spec.order)?;
+    let blocks = query.candidate_blocks_in(order)?;
     fanout::for_each_in_order(&query.pool, blocks, move |block| shared.scan_block(block))?;
     let state = std::mem::replace(&mut *scan.state.lock(), TopTracesState::new(0));
-    Ok(state)
+    // From here on, the caller reserves memory for the traces.
+    query.context.release(state.reserved_bytes);
+    Ok(state.top.into_sorted())
 }
 
 /// Shared state of the threads that search blocks.

@@ -2,14 +2,12 @@
 
 use super::attempt::{NodeReadAttempt, NodeReadOutcome};
 use super::extent_reader::FanoutContext;
-use super::response_buffer::{RESULT_CHANNEL_CAPACITY, ResultSender};
 use super::sent_rows::DeliveredRows;
 use common_cluster::{ClusterMember, ClusterState, Extent, MemberState};
 use common_plan::contract::QueryError;
 use common_plan::query::usage::UsageTotals;
 use common_plan::query::{QueryPlan, QueryResult};
 use futures::future::try_join_all;
-use tokio::sync::mpsc;
 
 /// Executes a usage plan. No node can substitute for another, so if one fails, the result is partial or the query
 /// fails.
@@ -76,11 +74,7 @@ async fn run_attempt(
     attempt: &NodeReadAttempt,
     plan: &QueryPlan,
 ) -> Result<(NodeReadOutcome, QueryResult), QueryError> {
-    let (sender, mut receiver) = mpsc::channel(RESULT_CHANNEL_CAPACITY);
-    let output = ResultSender {
-        sender,
-        ..fanout.output.clone()
-    };
+    let (inner, mut receiver) = fanout.subquery();
     let receive = async {
         let mut result = QueryResult::empty_for(plan);
         while let Some(chunk) = receiver.recv().await {
@@ -88,6 +82,6 @@ async fn run_attempt(
         }
         Ok::<_, QueryError>(result)
     };
-    let (outcome, result) = tokio::join!(attempt.run(plan, output, &fanout.health), receive);
+    let (outcome, result) = tokio::join!(attempt.run(plan, inner.output, &fanout.health), receive);
     Ok((outcome, result?))
 }

@@ -44,15 +44,10 @@ pub(super) fn find_top_rows(
     let mut sources = Vec::new();
     scan.scan_in_order(heads.into_iter(), &mut sources)?;
     scan.scan_in_order(blocks.map(ScanSource::Block), &mut sources)?;
-    let found = std::mem::replace(
-        &mut *scan.found.lock(),
-        TopRowsState {
-            top: TopRows::new(0),
-            reserved_bytes: 0,
-        },
-    );
+    let mut found = scan.found.lock();
     query.context.release(found.reserved_bytes);
-    Ok((sources.into(), found.top.into_rows()))
+    let top = std::mem::replace(&mut found.top, TopRows::new(0));
+    Ok((sources.into(), top.into_rows()))
 }
 
 /// Shared state of the threads that scan sources for the top rows.
