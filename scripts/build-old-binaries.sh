@@ -41,9 +41,6 @@ if [ ! -x "$binaries/vtctl" ]; then
   # Dependencies are reused only if they have the same profile and features as in the current build. Profiles end both manifests.
   sed -i '/^\[profile\./,$d' Cargo.toml
   sed -n '/^\[profile\./,$p' "$root/Cargo.toml" >>Cargo.toml
-  # The first release lacks the test that dev-build.sh selects.
-  mkdir -p vtsingle/tests
-  touch vtsingle/tests/flags.rs
   CARGO_TARGET_DIR=$scratch/target CARGO_INCREMENTAL=0 CARGO_TERM_QUIET=true "$root/scripts/with-env.sh" \
     nice "$root/scripts/dev-build.sh" "${names[@]}" >&2 ||
     die "cannot build the binaries of $1"

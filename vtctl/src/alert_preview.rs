@@ -1,8 +1,7 @@
 //! `vtctl preview-alerts`: lists the alerts that the notifier would have sent in a past time range.
 
-use super::connection::NodeHttpClient;
-use super::requests::{self, NodeRequestError, percent_encode};
-use super::table::render_rows;
+use super::requests::query_string;
+use super::table::format_table;
 use super::tenant::TenantRef;
 use clap::Args;
 use common_base::config::Period;
@@ -12,7 +11,7 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 /// A week takes thousands of queries. The node limits their number and the time of each.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
 const COLUMNS: [&str; 6] = ["start", "duration", "severity", "environment", "suspect", "summary"];
 
 #[derive(Args, Clone, PartialEq, Eq, Debug)]
@@ -84,17 +83,8 @@ struct PreviewTotals {
     warning: Option<String>,
 }
 
-/// Returns the response of the first reachable node.
-pub(crate) async fn fetch(
-    client: &NodeHttpClient,
-    addrs: &[String],
-    arguments: &AlertPreviewArguments,
-) -> Result<String, NodeRequestError> {
-    requests::get_with_timeout(client, addrs, &arguments.path(), REQUEST_TIMEOUT).await
-}
-
 impl AlertPreviewArguments {
-    fn path(&self) -> String {
+    pub(crate) fn path(&self) -> String {
         let all_findings = self.all_findings.map(|is_enabled| is_enabled.to_string());
         let parameters = [
             ("start", Some(self.start.as_str())),
@@ -105,11 +95,7 @@ impl AlertPreviewArguments {
             ("all_findings", all_findings.as_deref()),
             ("labels", self.labels.as_deref()),
         ];
-        let pairs: Vec<String> = parameters
-            .into_iter()
-            .filter_map(|(name, value)| Some(format!("{name}={}", percent_encode(value?))))
-            .collect();
-        format!("/select/alerts/preview?{}", pairs.join("&"))
+        format!("/select/alerts/preview?{}", query_string(parameters))
     }
 }
 
@@ -147,9 +133,7 @@ impl AlertPreview {
         if !self.alerts.is_empty() {
             let mut rows = vec![COLUMNS.map(str::to_owned).to_vec()];
             rows.extend(self.alerts.iter().map(ListedAlert::to_row));
-            let mut table = String::new();
-            render_rows(&mut table, &rows, "");
-            writeln!(out, "{table}")?;
+            writeln!(out, "{}", format_table(&rows))?;
         }
         if let Some(totals) = &self.totals {
             writeln!(

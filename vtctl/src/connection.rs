@@ -6,6 +6,7 @@
 
 use super::credentials::Credentials;
 use super::login::{LoginError, LoginFile};
+use super::requests::NodeRequestError;
 use super::tenant::TenantRef;
 use clap::Args;
 use common_base::dns;
@@ -15,11 +16,12 @@ use common_base::tls::{CallerTlsConfig, ClientTls, TlsError};
 use common_server::access::{
     ADMIN_CHALLENGE_HEADER, ADMIN_HANDSHAKE_HEADER, ADMIN_TOKEN_FILE_HEADER, AdminToken, AdminTokenError,
 };
-use common_server::http_client::DirectClient;
+use common_server::http_client::{DirectClient, root_cause};
 use common_server::rpc::{SecretConfig, SecretError};
 use http_body_util::{BodyExt, Limited};
 use hyper::Response;
 use hyper::body::Bytes;
+use parking_lot::Mutex;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use reqwest::{Body, Method, Request};
 use std::error::Error;
@@ -27,8 +29,8 @@ use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::timeout;
 use tower::util::MapResponseLayer;
@@ -84,6 +86,8 @@ pub(crate) struct HttpReply {
     pub(crate) warning: Option<String>,
     /// Client-side explanation of a rejection.
     pub(crate) hint: Option<String>,
+    /// Set if the node requires the admin token.
+    admin_challenge: Option<AdminChallenge>,
 }
 
 /// The challenge with which a node rejects an unsigned admin request.
@@ -106,13 +110,6 @@ struct OutgoingRequest<'a> {
 
 /// Any connection error. Its cause is the last of its sources.
 type BoxedTransportError = Box<dyn Error + Send + Sync>;
-
-/// A request that got no response.
-pub(crate) struct NoResponseError {
-    pub(crate) error: BoxedTransportError,
-    /// True if the node may have received the request.
-    pub(crate) was_sent: bool,
-}
 
 /// HTTP client for requests to nodes.
 pub(crate) struct NodeHttpClient {
@@ -214,7 +211,7 @@ impl NodeHttpClient {
 
     /// Sets the tenant of all further requests.
     pub(crate) fn set_tenant(&self, tenant: Option<TenantRef>) {
-        *self.tenant.lock().unwrap_or_else(PoisonError::into_inner) = tenant;
+        *self.tenant.lock() = tenant;
     }
 
     /// Returns the address to call for a `host:port` that another node reported. It uses TLS if this client does,
@@ -237,11 +234,11 @@ impl NodeHttpClient {
         path: &str,
         body: &str,
         time_limit: Duration,
-    ) -> Result<HttpReply, NoResponseError> {
+    ) -> Result<HttpReply, NodeRequestError> {
         // A request that was rejected with 401 has not been applied.
-        let not_sent = |error: LoginError| NoResponseError {
-            error: error.to_string().into(),
-            was_sent: false,
+        let not_sent = |error: LoginError| NodeRequestError::Unreachable {
+            addr: addr.to_owned(),
+            error: error.to_string(),
         };
         let send = |authorization| self.call_as(authorization, addr, method.clone(), path, body, time_limit);
         let authorization = self.credentials.header().await.map_err(not_sent)?;
@@ -263,7 +260,7 @@ impl NodeHttpClient {
         path: &str,
         body: &str,
         time_limit: Duration,
-    ) -> Result<HttpReply, NoResponseError> {
+    ) -> Result<HttpReply, NodeRequestError> {
         let was_sent = Arc::new(AtomicBool::new(false));
         let target = target_url(addr, path, self.is_tls);
         if let Ok(target) = &target {
@@ -276,15 +273,20 @@ impl NodeHttpClient {
         };
         let result = timeout(time_limit, exchange).await;
         let timed_out = |_| Err(format!("no response within {} seconds", time_limit.as_secs()).into());
-        result.unwrap_or_else(timed_out).map_err(|error| NoResponseError {
-            error,
-            was_sent: was_sent.load(Ordering::Relaxed),
+        result.unwrap_or_else(timed_out).map_err(|error: BoxedTransportError| {
+            let addr = addr.to_owned();
+            let error = root_cause(error.as_ref());
+            if was_sent.load(Ordering::Relaxed) {
+                NodeRequestError::NoResponse { addr, error }
+            } else {
+                NodeRequestError::Unreachable { addr, error }
+            }
         })
     }
 
     /// True if an admin token is available to sign requests.
     pub(crate) fn has_token(&self) -> bool {
-        !self.tokens.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
+        !self.tokens.lock().is_empty()
     }
 
     /// Sends the request. If the node responds with a challenge, it has not applied the request, which is then signed
@@ -297,7 +299,7 @@ impl NodeHttpClient {
         body: &str,
         was_sent: &Arc<AtomicBool>,
     ) -> Result<HttpReply, BoxedTransportError> {
-        let tenant = self.tenant.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let tenant = self.tenant.lock().clone();
         let build_request = |authorization| OutgoingRequest {
             method: method.clone(),
             body,
@@ -310,8 +312,8 @@ impl NodeHttpClient {
             is_handshake: is_anonymous,
             ..build_request(authorization)
         };
-        let (mut first_response, admin_challenge) = self.exchange(target, first, was_sent).await?;
-        let Some(AdminChallenge { file, challenge }) = admin_challenge else {
+        let mut first_response = self.exchange(target, first, was_sent).await?;
+        let Some(AdminChallenge { file, challenge }) = first_response.admin_challenge.take() else {
             if first_response.status == 401 {
                 first_response.hint = self.credentials.rejection_hint().map(str::to_owned);
             }
@@ -320,12 +322,12 @@ impl NodeHttpClient {
         // A rejected request was not applied.
         was_sent.store(false, Ordering::Relaxed);
         let found = AdminToken::from_file(&file);
-        let known = self.tokens.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let known = self.tokens.lock().clone();
         if found.is_err() && known.is_empty() && is_anonymous {
             // There is no token to sign with. The node does not audit a handshake, so resend the request to have the
             // rejection logged.
-            let (response, admin_challenge) = self.exchange(target, build_request(None), was_sent).await?;
-            if admin_challenge.is_none() {
+            let response = self.exchange(target, build_request(None), was_sent).await?;
+            if response.admin_challenge.is_none() {
                 return Ok(response);
             }
         }
@@ -336,15 +338,12 @@ impl NodeHttpClient {
                 &target[Position::BeforePath..Position::AfterQuery],
                 body.as_bytes(),
             );
-            let (response, admin_challenge) = self
+            let response = self
                 .exchange(target, build_request(Some(signed.try_into()?)), was_sent)
                 .await?;
-            if admin_challenge.is_none() {
+            if response.admin_challenge.is_none() {
                 // Other members have the same token but may store it at another path, so remember it.
-                self.tokens
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .push(token.clone());
+                self.tokens.lock().push(token.clone());
                 return Ok(response);
             }
         }
@@ -355,14 +354,13 @@ impl NodeHttpClient {
         Ok(first_response)
     }
 
-    /// Sends one request. Returns the response, and the challenge if the node requires the admin token. `was_sent` is
-    /// set as soon as the node may receive the request.
+    /// Sends one request. `was_sent` is set as soon as the node may receive the request.
     async fn exchange(
         &self,
         target: &Url,
         outgoing: OutgoingRequest<'_>,
         was_sent: &Arc<AtomicBool>,
-    ) -> Result<(HttpReply, Option<AdminChallenge>), BoxedTransportError> {
+    ) -> Result<HttpReply, BoxedTransportError> {
         let was_sent = was_sent.clone();
         let on_connect = MapResponseLayer::new(move |connection| {
             was_sent.store(true, Ordering::Relaxed);
@@ -414,7 +412,7 @@ fn missing_token_hint(file: &Path, error: &AdminTokenError) -> String {
     }
 }
 
-async fn read_response(response: Response<Body>) -> Result<(HttpReply, Option<AdminChallenge>), BoxedTransportError> {
+async fn read_response(response: Response<Body>) -> Result<HttpReply, BoxedTransportError> {
     let status = response.status().as_u16();
     let code = ErrorCode::from_headers(response.headers());
     let is_html = media_type(response.headers()) == "text/html";
@@ -429,19 +427,15 @@ async fn read_response(response: Response<Body>) -> Result<(HttpReply, Option<Ad
             })
         });
     let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await?;
-    let body = body.to_bytes();
-    let hint = None;
-    Ok((
-        HttpReply {
-            status,
-            code,
-            body,
-            is_html,
-            warning,
-            hint,
-        },
+    Ok(HttpReply {
+        status,
+        code,
+        body: body.to_bytes(),
+        is_html,
+        warning,
+        hint: None,
         admin_challenge,
-    ))
+    })
 }
 
 #[cfg(test)]

@@ -5,8 +5,8 @@ use super::login::{LoginError, LoginFile};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyper::header::HeaderValue;
+use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 /// The source of the `Authorization` header.
 pub(crate) enum Credentials {
@@ -53,7 +53,7 @@ impl Credentials {
         Ok(match self {
             Self::Anonymous => None,
             Self::Token(header) | Self::Password { header, .. } => Some(header.clone()),
-            Self::TokenFile { header, .. } => Some(header.lock().unwrap_or_else(PoisonError::into_inner).clone()),
+            Self::TokenFile { header, .. } => Some(header.lock().clone()),
             Self::Login(file) => Some(bearer_header(&file.token(None).await?)?),
         })
     }
@@ -67,7 +67,7 @@ impl Credentials {
                 let Ok(renewed) = read_token_file(path) else {
                     return Ok(None);
                 };
-                *header.lock().unwrap_or_else(PoisonError::into_inner) = renewed.clone();
+                *header.lock() = renewed.clone();
                 renewed
             }
             Self::Login(file) => {

@@ -16,7 +16,7 @@ use common_model::ids::TenantId;
 use common_server::api::admin::AdminEffectResponse;
 use serde_json::{Value, json};
 use std::io::Write;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Returns the API that serves a command. `None` if it needs no node, or must go to exactly the node that `--addr` names.
 fn required_api(command: &CliCommand) -> Option<NodeApi> {
@@ -94,6 +94,11 @@ pub(crate) async fn run_command(
     let get = async |path: &str| requests::get(client, addrs, path).await;
     let post = async |path: &str, body: &str| requests::post(client, addrs, path, body).await;
     let change = async |path: &str, body: Value| post_if_confirmed(client, addrs, path, body, arguments.yes).await;
+    let evaluate =
+        async |path: String, timeout: Duration| match requests::get_with_timeout(client, addrs, &path, timeout).await {
+            Err(error) if error.invalid_request_message().is_some() => Err(CliError::InvalidArgument(error)),
+            result => result.map_err(CliError::Request),
+        };
     let body = match &arguments.command {
         CliCommand::Status => fetch_status(client, arguments).await?,
         CliCommand::Members => get("/cluster/members").await?,
@@ -211,7 +216,7 @@ pub(crate) async fn run_command(
             return verify::failure(&info).map_or(printed, |failure| Err(CliError::PartialFailure(failure.to_owned())));
         }
         CliCommand::Usage(command_args) => {
-            let body = usage::fetch(client, addrs, command_args).await?;
+            let body = requests::get_with_timeout(client, addrs, &command_args.path(), usage::REQUEST_TIMEOUT).await?;
             if !arguments.json {
                 let report = serde_json::from_str(&body)?;
                 return Ok(write!(out, "{}", usage::render(&report))?);
@@ -219,17 +224,11 @@ pub(crate) async fn run_command(
             body
         }
         CliCommand::PreviewAlerts(command_args) => {
-            let body = match alert_preview::fetch(client, addrs, command_args).await {
-                Err(error) if verdict::is_invalid_argument(&error) => return Err(CliError::InvalidArgument(error)),
-                result => result?,
-            };
+            let body = evaluate(command_args.path(), alert_preview::REQUEST_TIMEOUT).await?;
             return show_alert_preview(&body, arguments.json, out);
         }
         CliCommand::Verdict(command_args) => {
-            let body = match verdict::fetch(client, addrs, command_args).await {
-                Err(error) if verdict::is_invalid_argument(&error) => return Err(CliError::InvalidArgument(error)),
-                result => result?,
-            };
+            let body = evaluate(command_args.path(), verdict::REQUEST_TIMEOUT).await?;
             return show_verdict(&body, arguments.json, out);
         }
         CliCommand::Mask {

@@ -3,7 +3,6 @@
 use super::connection::{HttpReply, NodeHttpClient};
 use common_base::config::Period;
 use common_base::error_code::ErrorCode;
-use common_server::http_client::root_cause;
 use common_server::reverse_proxy::BODY_LIMIT_ADVICE;
 use hyper::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -40,6 +39,21 @@ pub(crate) enum NodeRequestError {
     NoResponse { addr: String, error: String },
     #[error("{0}. The change may or may not have been applied")]
     OutcomeUnknown(Box<NodeRequestError>),
+}
+
+impl NodeRequestError {
+    /// Returns the node's message if it has rejected the content of the request.
+    pub(crate) fn invalid_request_message(&self) -> Option<&str> {
+        match self {
+            Self::Rejected {
+                status: 400,
+                code,
+                message,
+                ..
+            } if *code != Some(ErrorCode::TlsRequired) => Some(message),
+            _ => None,
+        }
+    }
 }
 
 fn advice(path: &str, status: u16, code: Option<ErrorCode>) -> &'static str {
@@ -192,16 +206,7 @@ pub(crate) async fn send_for_reply(
     body: &str,
     timeout: Duration,
 ) -> Result<HttpReply, NodeRequestError> {
-    let response = client.call(addr, method, path, body, timeout).await;
-    let response = response.map_err(|failure| {
-        let addr = addr.to_owned();
-        let error = root_cause(failure.error.as_ref());
-        if failure.was_sent {
-            NodeRequestError::NoResponse { addr, error }
-        } else {
-            NodeRequestError::Unreachable { addr, error }
-        }
-    })?;
+    let response = client.call(addr, method, path, body, timeout).await?;
     let expects_html = WEB_UI_PATHS.iter().any(|prefix| path.starts_with(prefix));
     match response.status {
         status @ 200..=299 if response.is_html && !response.body.is_empty() && !expects_html => {
@@ -222,18 +227,15 @@ pub(crate) async fn send_for_reply(
             if status == 413 && (response.is_html || message.is_empty()) {
                 message = format!("the request is too large; {BODY_LIMIT_ADVICE}");
             }
-            let code = response.code;
-            let advice = advice(path, status, code);
             if let Some(hint) = response.hint {
                 message = format!("{message}. {hint}");
             }
-            let addr = addr.to_owned();
             Err(NodeRequestError::Rejected {
-                addr,
+                addr: addr.to_owned(),
                 status,
-                code,
+                code: response.code,
                 message,
-                advice,
+                advice: advice(path, status, response.code),
             })
         }
     }
@@ -242,6 +244,13 @@ pub(crate) async fn send_for_reply(
 /// Percent-encodes the value of a URL parameter.
 pub(crate) fn percent_encode(text: &str) -> String {
     utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
+}
+
+/// Encodes the parameters that have a value.
+pub(crate) fn query_string<'a>(parameters: impl IntoIterator<Item = (&'a str, Option<&'a str>)>) -> String {
+    let encode = |(name, value): (&str, Option<&str>)| Some(format!("{name}={}", percent_encode(value?)));
+    let pairs: Vec<String> = parameters.into_iter().filter_map(encode).collect();
+    pairs.join("&")
 }
 
 /// Extracts the error message from a JSON response. Falls back to the whole body.

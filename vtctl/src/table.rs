@@ -3,10 +3,9 @@
 
 use super::fields::{format_value, label, rank};
 use common_plan::query::natural_order::compare_natural;
-use indexmap::IndexMap;
+use indexmap::{IndexMap, IndexSet};
 use serde::Deserialize;
 use serde_json::Value;
-use std::fmt::Write;
 
 /// Consecutive records that differ only in this field are merged into one row with a range.
 const RANGE_FIELD: &str = "slot";
@@ -99,17 +98,21 @@ fn is_table(value: &OrderedJson) -> bool {
 }
 
 fn render_table(out: &mut String, records: &[OrderedJson], indent: &str) {
-    let records: Vec<Vec<(String, String)>> = records.iter().map(cells).collect();
-    let columns = columns(&records);
+    let mut records: Vec<IndexMap<&str, String>> = records.iter().map(cells).collect();
+    let mut columns: IndexSet<&str> = records.iter().flat_map(|record| record.keys().copied()).collect();
+    columns.sort_by(|a, b| rank(a).cmp(&rank(b)));
     let header: Vec<String> = columns.iter().map(|name| label(name)).collect();
-    let range_column = columns.iter().position(|column| column == RANGE_FIELD);
-    let cell = |record: &[(String, String)], column: &String| {
-        let found = record.iter().find(|(name, _)| name == column);
-        found.map_or_else(|| MISSING_VALUE.to_owned(), |(_, text)| text.clone())
-    };
+    let range_column = columns.get_index_of(RANGE_FIELD);
+    if range_column.is_none() {
+        // Nodes are sorted in natural order (2 before 10). Other records keep their order.
+        let addr = |record: &IndexMap<&str, String>| record.get(ADDRESS_FIELD).cloned().unwrap_or_default();
+        records.sort_by(|a, b| compare_natural(&addr(a), &addr(b)));
+    }
     let mut rows: Vec<Vec<String>> = Vec::new();
-    for record in sort_records(&records, range_column.is_some()) {
-        let row: Vec<String> = columns.iter().map(|column| cell(record, column)).collect();
+    for record in &records {
+        // An empty cell is shown as the placeholder.
+        let cell = |column: &&str| record.get(*column).cloned().unwrap_or_default();
+        let row: Vec<String> = columns.iter().map(cell).collect();
         match (rows.last_mut(), range_column) {
             (Some(last), Some(column_index)) if extends_range(last, &row, column_index) => {
                 if let (Some(range), Some(number)) = (last.get_mut(column_index), row.get(column_index)) {
@@ -127,44 +130,16 @@ fn render_table(out: &mut String, records: &[OrderedJson], indent: &str) {
     render_rows(out, &rows, indent);
 }
 
-/// Sorts records of nodes by address in natural order (2 before 10). Other records keep their order.
-fn sort_records(records: &[Vec<(String, String)>], has_range_column: bool) -> Vec<&Vec<(String, String)>> {
-    let mut records: Vec<_> = records.iter().collect();
-    let addr = |record: &[(String, String)]| {
-        record
-            .iter()
-            .find(|(name, _)| name == ADDRESS_FIELD)
-            .map(|(_, addr)| addr.clone())
-    };
-    if !has_range_column {
-        records.sort_by(|a, b| compare_natural(&addr(a).unwrap_or_default(), &addr(b).unwrap_or_default()));
-    }
-    records
-}
-
 /// Returns exactly one cell per field, even for nested values, so that the set of columns does not depend on the
 /// values.
-fn cells(record: &OrderedJson) -> Vec<(String, String)> {
+fn cells(record: &OrderedJson) -> IndexMap<&str, String> {
     match record {
-        OrderedJson::Object(fields) => {
-            let cell =
-                |(name, value): (&String, &OrderedJson)| (name.clone(), format_value(name, &to_inline_string(value)));
-            fields.iter().map(cell).collect()
-        }
-        other => vec![(String::new(), to_inline_string(other))],
+        OrderedJson::Object(fields) => fields
+            .iter()
+            .map(|(name, value)| (name.as_str(), format_value(name, &to_inline_string(value))))
+            .collect(),
+        other => IndexMap::from([("", to_inline_string(other))]),
     }
-}
-
-/// Returns the names of all fields, in display order.
-fn columns(records: &[Vec<(String, String)>]) -> Vec<String> {
-    let mut columns: Vec<String> = Vec::new();
-    for (name, _) in records.iter().flatten() {
-        if !columns.contains(name) {
-            columns.push(name.clone());
-        }
-    }
-    columns.sort_by_key(|column| rank(column));
-    columns
 }
 
 /// True if `row` has the next number after the range in `last`, and is otherwise equal to it.
@@ -224,6 +199,13 @@ fn to_inline_string(value: &OrderedJson) -> String {
     }
 }
 
+/// Like [`render_rows`], for a table without indentation.
+pub(crate) fn format_table(rows: &[Vec<String>]) -> String {
+    let mut out = String::new();
+    render_rows(&mut out, rows, "");
+    out
+}
+
 /// Pads each column to its widest cell, with two spaces between columns.
 pub(crate) fn render_rows(out: &mut String, rows: &[Vec<String>], indent: &str) {
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
@@ -246,8 +228,8 @@ pub(crate) fn render_rows(out: &mut String, rows: &[Vec<String>], indent: &str) 
 }
 
 fn push_line(out: &mut String, text: &str) {
-    // Writing to a `String` cannot fail.
-    let _ = writeln!(out, "{text}");
+    out.push_str(text);
+    out.push('\n');
 }
 
 #[cfg(test)]

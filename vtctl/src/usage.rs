@@ -1,8 +1,7 @@
 //! `vtctl usage`: gets the storage usage from a vtselect or a vtsingle, and prints it as tables.
 
-use super::connection::NodeHttpClient;
-use super::requests::{self, NodeRequestError, percent_encode};
-use super::table::render_rows;
+use super::requests::query_string;
+use super::table::format_table;
 use super::tenant::TenantRef;
 use byte_unit::{Byte, UnitType};
 use clap::Args;
@@ -11,7 +10,7 @@ use common_server::api::usage::{DiskUsageSummary, UsageFigures, UsageResponse, U
 use std::time::Duration;
 
 /// The first query that groups by a span attribute has to read blocks.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[derive(Args, Clone, PartialEq, Eq, Debug)]
 pub(crate) struct UsageArguments {
@@ -39,30 +38,18 @@ pub(crate) struct UsageArguments {
     limit: String,
 }
 
-/// Returns the response of the first reachable node.
-pub(crate) async fn fetch(
-    client: &NodeHttpClient,
-    addrs: &[String],
-    arguments: &UsageArguments,
-) -> Result<String, NodeRequestError> {
-    requests::get_with_timeout(client, addrs, &arguments.path(), REQUEST_TIMEOUT).await
-}
-
 impl UsageArguments {
-    fn path(&self) -> String {
-        let times = [("start", &self.start), ("end", &self.end), ("step", &self.step)];
-        let given = times
-            .into_iter()
-            .filter_map(|(name, value)| Some((name, value.as_ref()?)));
-        let conditions = self.conditions.iter().map(|condition| ("where", condition));
-        let all = [("by", &self.by), ("limit", &self.limit)]
-            .into_iter()
-            .chain(given)
-            .chain(conditions);
-        let pairs: Vec<String> = all
-            .map(|(name, value)| format!("{name}={}", percent_encode(value)))
-            .collect();
-        format!("/select/usage?{}", pairs.join("&"))
+    pub(crate) fn path(&self) -> String {
+        let parameters = [
+            ("by", Some(self.by.as_str())),
+            ("limit", Some(self.limit.as_str())),
+            ("start", self.start.as_deref()),
+            ("end", self.end.as_deref()),
+            ("step", self.step.as_deref()),
+        ];
+        let conditions = self.conditions.iter().map(|text| ("where", Some(text.as_str())));
+        let query = query_string(parameters.into_iter().chain(conditions));
+        format!("/select/usage?{query}")
     }
 }
 
@@ -167,12 +154,6 @@ fn time_series_table(report: &UsageResponse, rows: &[LabeledFigures<'_>]) -> Str
         }
     }
     format_table(&lines)
-}
-
-pub(crate) fn format_table(rows: &[Vec<String>]) -> String {
-    let mut out = String::new();
-    render_rows(&mut out, rows, "");
-    out
 }
 
 /// Formats a size in the decimal units that prices use: a GB is 10⁹ bytes.

@@ -1,16 +1,14 @@
 //! `vtctl verdict`: asks a vtselect or a vtsingle whether a version of a service is worse than its baseline.
 
-use super::connection::NodeHttpClient;
-use super::requests::{self, NodeRequestError, percent_encode};
+use super::requests::query_string;
 use super::tenant::TenantRef;
 use clap::Args;
-use common_base::error_code::ErrorCode;
 use serde::Deserialize;
 use std::io::{self, Write};
 use std::time::Duration;
 
 /// The node's own limit for queries normally ends the request first.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 /// A smaller number is a time in the early 1970s, so it was probably meant as a duration.
 const MIN_UNIX_SECONDS: f64 = 1e8;
 
@@ -73,22 +71,8 @@ fn check_time(text: &str) -> Result<String, &'static str> {
     }
 }
 
-/// True if the node rejected the arguments of the command.
-pub(crate) fn is_invalid_argument(error: &NodeRequestError) -> bool {
-    matches!(error, NodeRequestError::Rejected { status: 400, code, .. } if *code != Some(ErrorCode::TlsRequired))
-}
-
-/// Returns the response of the first reachable node.
-pub(crate) async fn fetch(
-    client: &NodeHttpClient,
-    addrs: &[String],
-    arguments: &VerdictArguments,
-) -> Result<String, NodeRequestError> {
-    requests::get_with_timeout(client, addrs, &arguments.path(), REQUEST_TIMEOUT).await
-}
-
 impl VerdictArguments {
-    fn path(&self) -> String {
+    pub(crate) fn path(&self) -> String {
         let parameters = [
             ("service", Some(self.service.as_str())),
             ("query", Some(self.logsql.as_deref().unwrap_or("*"))),
@@ -100,11 +84,7 @@ impl VerdictArguments {
             ("warmup", self.warmup.as_deref()),
             ("max_wait", self.max_wait.as_deref()),
         ];
-        let pairs: Vec<String> = parameters
-            .into_iter()
-            .filter_map(|(name, value)| Some(format!("{name}={}", percent_encode(value?))))
-            .collect();
-        format!("/select/logsql/verdict?{}", pairs.join("&"))
+        format!("/select/logsql/verdict?{}", query_string(parameters))
     }
 }
 

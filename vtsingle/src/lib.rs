@@ -8,23 +8,21 @@ mod server;
 pub use config::{SingleConfig, command};
 pub use server::Server;
 
-use axum::Router;
 use common_base::config::{EffectiveFlags, Period};
 use common_base::memory::ProcessRole;
 use common_base::telemetry::MetricsRegistry;
-use common_base::tls::ServerTls;
 use common_model::ids::TenantId;
 use common_server::access::{AdminRequestGuard, ClusterSecrets, DefaultQueryToken, RoutePermissions};
-use common_server::http::{ServerLifecycle, ServerPhase, bind};
+use common_server::http::{ServerPhase, bind};
 use common_server::process::{ServerProcess, SetupError, WorkerThreads};
 use common_server::tenancy::TenantLimiter;
+use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpListener;
 use vtinsert::{IngestPolicy, RetentionWindow, SpanReceiver};
-use vtselect::{DownsamplingClient, ErasureClient, QueryApis, UiProcessInfo, UiStorageBackend};
+use vtselect::{DownsamplingClient, ErasureClient, UiProcessInfo, UiStorageBackend};
 use vtstorage::admin::{
     INTERNAL_REQUIRED_PERMISSIONS, SettingsApi, internal_router, standalone_openapi, standalone_status_router,
     track_disk_readiness,
@@ -39,9 +37,11 @@ use vtstorage_raft::describe_cluster_at;
 /// Reason why the process stopped, other than a signal.
 #[derive(Debug, thiserror::Error)]
 pub enum SingleNodeError {
-    /// Failed to set up a socket or a signal handler, or to read a TLS, users or tenants file.
+    /// Failed to read a TLS, users or tenants file.
     #[error(transparent)]
     Setup(#[from] SetupError),
+    #[error(transparent)]
+    Io(#[from] io::Error),
     #[error("storage: {0}")]
     Storage(#[from] StorageError),
     #[error(
@@ -79,49 +79,52 @@ async fn run(
     config.storage.apply_memory_budget(budget, &mut flags);
     config.tiering.bucket.apply_memory_budget(budget, &mut flags);
     config.select.memory_budget = budget;
-    let masks = config.mask.load_masker().map_err(SetupError::Io)?;
-    let mut frontend = SingleNodeFrontend::prepare(&config, flags.clone(), metrics).await?;
+    let masks = config.mask.load_masker()?;
+    let tls = config.http.tls.server(None).map_err(SetupError::from)?;
+    let mut service = ServerProcess::new(
+        &config.http,
+        tls.clone(),
+        ClusterSecrets::default(),
+        flags.clone(),
+        metrics,
+    )?;
+    let quotas = configure_frontend(&mut service, &config)?;
+    let http = bind(&config.http_listen_addr).await?;
+    let mut otlp_sockets = config.otlp_grpc_listen_addr.bind().await?;
+    let otlp_tls = config
+        .otlp_grpc_tls
+        .server(&config.http.tls)
+        .map_err(SetupError::from)?;
     let path = &config.storage.storage_data_path;
-    let bucket = ConfiguredBucket::open(&config.tiering, path).map_err(SetupError::Io)?;
+    let bucket = ConfiguredBucket::open(&config.tiering, path)?;
     reject_cluster_directory(path).await?;
-    let backups =
-        ConfiguredBackups::open(&config.backups, &config.snapshots, &config.tiering).map_err(SetupError::Io)?;
-    backups
-        .restore(path, RestoreMode::Standalone, None)
-        .await
-        .map_err(SetupError::Io)?;
+    let backups = ConfiguredBackups::open(&config.backups, &config.snapshots, &config.tiering)?;
+    backups.restore(path, RestoreMode::Standalone, None).await?;
     let engine = open_engine(config.storage.clone()).await?;
     engine.accept_wal_loss();
-    let restore = backups.report_restore(path, engine.clone(), None).await;
-    let restore = restore.map_err(SetupError::Io)?;
-    hide_restored_erasures(path, &engine).await.map_err(SetupError::Io)?;
-    if !frontend.service.access().has_users() {
-        let admin_guard = AdminRequestGuard::start(path, ClusterSecrets::default());
-        frontend.service.set_admin_guard(admin_guard.map_err(SetupError::Io)?);
+    let restore = backups.report_restore(path, engine.clone(), None).await?;
+    hide_restored_erasures(path, &engine).await?;
+    if !service.access().has_users() {
+        service.set_admin_guard(AdminRequestGuard::start(path, ClusterSecrets::default())?);
     }
     let query_listeners = [&config.http_listen_addr, &config.select.jaeger_listen_addr];
-    frontend
-        .service
-        .protect_queries(&config.query_token, &query_listeners, DefaultQueryToken::Stored)?;
-    let addr = frontend.http.as_ref().and_then(|listener| listener.local_addr().ok());
+    service.protect_queries(&config.query_token, &query_listeners, DefaultQueryToken::Stored)?;
+    let addr = http.as_ref().and_then(|listener| listener.local_addr().ok());
     let metadata = LocalMetadataStore::new(engine.clone());
-    frontend
-        .service
+    service
         .access()
         .share_revocations(Arc::new(StoredRevocations(metadata.clone())));
-    frontend.service.set_tenant_name_store(metadata.clone());
+    service.set_tenant_name_store(metadata.clone());
     let settings = SettingsApi::new(engine.clone(), metadata.clone(), addr);
     let snapshots = Arc::new(SnapshotManager::new(path, engine.clone(), None));
-    let backups = BackupService::new(backups, path, engine.clone(), metadata.clone(), snapshots.clone())
-        .map_err(SetupError::Io)?;
+    let backups = BackupService::new(backups, path, engine.clone(), metadata.clone(), snapshots.clone())?;
     let services = LifecycleServices::new(
         engine.clone(),
         metadata,
         snapshots.clone(),
         bucket,
         settings.addr_flag(),
-    )
-    .map_err(SetupError::Io)?;
+    )?;
     services.erasure.set_archive(backups.clone());
     services.tiering.fetch_indexes().await;
     let mut tasks = services.spawn_jobs();
@@ -131,21 +134,16 @@ async fn run(
     let admin_routes = internal_router(engine.clone(), None)
         .merge(services.router())
         .merge(settings.router())
-        .merge(standalone_status_router(
-            settings,
-            frontend.service.metrics().clone(),
-            restore,
-        ))
+        .merge(standalone_status_router(settings, service.metrics().clone(), restore))
         .merge(backups.router())
         .merge(snapshot_router(snapshots));
-    let quotas = frontend.quotas.clone();
     let store = engine.clone();
     let future = config.storage.future_retention.into();
     let receiver = SpanReceiver::with_policy(
         config.insert.clone(),
         move |tenant| intake(&store, future, tenant),
         engine.clone(),
-        quotas,
+        quotas.clone(),
         masks,
     );
     let pool = engine.query_pool().clone();
@@ -159,44 +157,49 @@ async fn run(
         stats: Box::new(move || store.summary()),
         rejections: Box::new(move || ui_receiver.rejection_report()),
     };
-    let process_info = UiProcessInfo::new(&frontend.service, storage);
-    let queries = vtselect::query_apis(&config.select, services.tiering.clone(), pool, frontend.quotas.clone())
-        .with_prices()
-        .map_err(SetupError::Io)?
+    let process_info = UiProcessInfo::new(&service, storage);
+    let queries = vtselect::query_apis(&config.select, services.tiering.clone(), pool, quotas)
+        .with_prices()?
         .with_erasure(ErasureClient::Local(services.erasure.clone()))
         .with_retention_rules(DownsamplingClient::local(services.downsampling.clone()))
-        .with_web_ui(process_info)
-        .map_err(SetupError::Io)?;
-    queries.start_federation().map_err(SetupError::Io)?;
-    queries.start_remote_write(None).map_err(SetupError::Io)?;
-    queries
-        .start_notifier(&config.http_listen_addr, &config.http)
-        .map_err(SetupError::Io)?;
-    let tls = config.http.tls.server(None).map_err(SetupError::from)?;
-    let jaeger = queries.serve_jaeger(&mut frontend.service, tls.clone()).await;
-    jaeger.map_err(SetupError::Io)?;
+        .with_web_ui(process_info)?;
+    queries.start_federation()?;
+    queries.start_remote_write(None)?;
+    queries.start_notifier(&config.http_listen_addr, &config.http)?;
+    queries.serve_jaeger(&mut service, tls.clone()).await?;
     let others = &config.other_protocols;
-    others
-        .serve(&mut frontend.service, tls.as_ref(), &receiver, None)
-        .await?;
-    let optional = optional_listener::bind_if_available(&config.otlp_optional_listen_addr, &flags).await;
+    others.serve(&mut service, tls.as_ref(), &receiver, None).await?;
+    otlp_sockets.extend(optional_listener::bind_if_available(&config.otlp_optional_listen_addr, &flags).await);
     // All ports are bound now, so every receiver accepts connections.
-    frontend.service.lifecycle().enter(ServerPhase::Serving);
-    frontend.serve(admin_routes, queries, &receiver).await?;
-    frontend.serve_otlp(Vec::from_iter(optional), &receiver).await?;
-    let readiness_task = tokio::spawn(track_disk_readiness(
-        engine.clone(),
-        frontend.service.lifecycle().clone(),
-    ));
+    service.lifecycle().enter(ServerPhase::Serving);
+    let insert_permissions = RoutePermissions::new(vtinsert::REQUIRED_PERMISSIONS);
+    let permissions = insert_permissions
+        .clone()
+        .and(vtselect::REQUIRED_PERMISSIONS)
+        .and(INTERNAL_REQUIRED_PERMISSIONS);
+    let combined_routes = receiver.routes_with(queries.grpc, service.lifecycle()).await;
+    service.add_openapi(standalone_openapi());
+    service.add_openapi(vtinsert::openapi());
+    service.add_openapi(vtselect::openapi());
+    service.serve(
+        http,
+        admin_routes.merge(queries.http).merge(combined_routes),
+        permissions,
+    )?;
+    if !otlp_sockets.is_empty() {
+        let routes = receiver.routes(service.lifecycle()).await;
+        service.serve_additional("otlp-grpc", otlp_sockets, otlp_tls, routes, insert_permissions)?;
+    }
+    let readiness_task = tokio::spawn(track_disk_readiness(engine.clone(), service.lifecycle().clone()));
     tracing::info!("ready to serve");
 
     let result = tokio::select! {
-        () = frontend.service.wait_for_signal() => Ok(()),
+        () = service.wait_for_signal() => Ok(()),
         error = engine.wait_for_failure() => Err(SingleNodeError::Storage(error)),
     };
     engine.exit_if_disk_stalls();
     readiness_task.abort();
-    frontend.service.shutdown().await;
+    service.shutdown().await;
     tasks.abort_all();
     let closed = engine.shutdown().await;
     // A store that cannot be written cannot be closed either, so report the original error first.
@@ -206,84 +209,22 @@ async fn run(
     Ok(())
 }
 
-/// The client-facing side of the process: listeners, authentication and limits.
-struct SingleNodeFrontend {
-    service: ServerProcess,
-    http: Option<TcpListener>,
-    grpc: Vec<TcpListener>,
-    grpc_tls: Option<ServerTls>,
-    quotas: Option<Arc<TenantLimiter>>,
-}
-
-impl SingleNodeFrontend {
-    async fn prepare(
-        config: &SingleConfig,
-        flags: EffectiveFlags,
-        metrics: MetricsRegistry,
-    ) -> Result<Self, SetupError> {
-        let tls = config.http.tls.server(None)?;
-        let mut service = ServerProcess::new(
-            &config.http,
-            tls,
-            ClusterSecrets::default(),
-            ServerLifecycle::starting(),
-            flags,
-            metrics,
-        )?;
-        service.change_limits(|limits| {
-            config.insert.raise_connection_limits(limits);
-            config.connection_age.apply(limits);
-        });
-        let tenants = config.tenants.tenants()?;
-        service.set_home(vtselect::UI_HOME_PATH);
-        service.set_tenants(tenants.clone());
-        let has_users = service.access().has_users();
-        let cors_origins = &config.insert.http_cors_origins;
-        let query_cors = config.select.cross_origin(has_users, cors_origins);
-        service.set_cors(config.insert.cors_policy().and(query_cors));
-        Ok(Self {
-            service,
-            http: bind(&config.http_listen_addr).await?,
-            grpc: config.otlp_grpc_listen_addr.bind().await?,
-            grpc_tls: config.otlp_grpc_tls.server(&config.http.tls)?,
-            quotas: tenants.map(TenantLimiter::new),
-        })
-    }
-
-    /// Serves all routes on the HTTP port, and the receiver's routes on the OTLP ports as well.
-    async fn serve(
-        &mut self,
-        admin_routes: Router,
-        queries: QueryApis,
-        receiver: &Arc<SpanReceiver>,
-    ) -> Result<(), SetupError> {
-        let service = &mut self.service;
-        let permissions = RoutePermissions::new(vtinsert::REQUIRED_PERMISSIONS)
-            .and(vtselect::REQUIRED_PERMISSIONS)
-            .and(INTERNAL_REQUIRED_PERMISSIONS);
-        let combined_routes = receiver.routes_with(queries.grpc, service.lifecycle()).await;
-        service.add_openapi(standalone_openapi());
-        service.add_openapi(vtinsert::openapi());
-        service.add_openapi(vtselect::openapi());
-        service.serve(
-            self.http.take(),
-            admin_routes.merge(queries.http).merge(combined_routes),
-            permissions,
-        )?;
-        let sockets = std::mem::take(&mut self.grpc);
-        self.serve_otlp(sockets, receiver).await
-    }
-
-    async fn serve_otlp(&mut self, sockets: Vec<TcpListener>, receiver: &Arc<SpanReceiver>) -> Result<(), SetupError> {
-        if sockets.is_empty() {
-            return Ok(());
-        }
-        let routes = receiver.routes(self.service.lifecycle()).await;
-        let permissions = RoutePermissions::new(vtinsert::REQUIRED_PERMISSIONS);
-        self.service
-            .serve_additional("otlp-grpc", sockets, self.grpc_tls.clone(), routes, permissions)?;
-        Ok(())
-    }
+/// Sets the connection limits, the tenants and the CORS policy of the server. Returns the tenants' rate limits.
+fn configure_frontend(
+    service: &mut ServerProcess,
+    config: &SingleConfig,
+) -> Result<Option<Arc<TenantLimiter>>, SetupError> {
+    service.change_limits(|limits| {
+        config.insert.raise_connection_limits(limits);
+        config.connection_age.apply(limits);
+    });
+    let tenants = config.tenants.tenants()?;
+    service.set_home(vtselect::UI_HOME_PATH);
+    service.set_tenants(tenants.clone());
+    let has_users = service.access().has_users();
+    let query_cors = config.select.cross_origin(has_users, &config.insert.http_cors_origins);
+    service.set_cors(config.insert.cors_policy().and(query_cors));
+    Ok(tenants.map(TenantLimiter::new))
 }
 
 /// Returns the tenant's own retention, or else the default retention.
@@ -315,7 +256,7 @@ fn intake(engine: &Engine, future: Duration, tenant: TenantId) -> IngestPolicy {
 async fn reject_cluster_directory(path: &Path) -> Result<(), SingleNodeError> {
     let directory = path.to_owned();
     let found = tokio::task::spawn_blocking(move || describe_cluster_at(&directory)).await;
-    match found.map_err(|error| SetupError::Io(error.into()))? {
+    match found.map_err(io::Error::from)? {
         None => Ok(()),
         Some(cluster) => Err(SingleNodeError::ClusterDirectory(path.display().to_string(), cluster)),
     }
@@ -325,6 +266,6 @@ async fn reject_cluster_directory(path: &Path) -> Result<(), SingleNodeError> {
 async fn open_engine(config: StorageConfig) -> Result<Arc<Engine>, SingleNodeError> {
     let opened = tokio::task::spawn_blocking(|| Engine::open(config))
         .await
-        .map_err(|error| SetupError::Io(error.into()))?;
+        .map_err(io::Error::from)?;
     Ok(opened?)
 }

@@ -12,6 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::time::{Duration, Instant};
 
+const TASK_PATH: &str = "/internal/backup/task";
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// How long failing polls are retried. A node cancels a task that has not been polled for a minute.
 const POLL_RETRY_PERIOD: Duration = Duration::from_secs(45);
@@ -61,16 +62,7 @@ async fn poll(
     let body = serde_json::to_string(task)?;
     let started = Instant::now();
     loop {
-        match requests::send(
-            client,
-            addr,
-            Method::POST,
-            "/internal/backup/task",
-            &body,
-            DEFAULT_TIMEOUT,
-        )
-        .await
-        {
+        match requests::send(client, addr, Method::POST, TASK_PATH, &body, DEFAULT_TIMEOUT).await {
             Ok(status) => return Ok(serde_json::from_str(&status)?),
             Err(error @ NodeRequestError::Rejected { status: 400..500, .. }) => return Err(error.into()),
             Err(error) if started.elapsed() >= POLL_RETRY_PERIOD => return Err(error.into()),

@@ -9,19 +9,13 @@ use super::escaped_output::print_status;
 use super::output_help;
 use super::requests::{self, NodeRequestError};
 use clap::{Args, Subcommand};
-use common_base::error_code::ErrorCode;
 use common_model::date::Date;
-use common_server::api::retention_rules::{
-    ALL_DAYS, DisableDownsamplingBody, DownsamplingResponse, PartitionActionBody, RetentionOverviewResponse,
-    RulesTrialBody, SetRulesBody,
-};
+use common_server::api::retention_rules::{ALL_DAYS, DownsamplingResponse, RetentionOverviewResponse};
 use responses::{write_overview, write_trial};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
 use std::time::Duration;
 
 const BASE_PATH: &str = "/select/retention";
@@ -67,12 +61,14 @@ enum DownsamplingSubcommand {
     /// Restore the full copy of a partition that was downsampled within the last --retention.trashPeriod
     Undo {
         /// Partition such as 2026-12-20, or `all`
-        day: DayOrAll,
+        #[arg(value_parser = parse_day_or_all)]
+        day: String,
     },
     /// Downsample a partition again after `undo`, with the current rules. Needs --yes
     Redo {
         /// Partition such as 2026-12-20, or `all`
-        day: DayOrAll,
+        #[arg(value_parser = parse_day_or_all)]
+        day: String,
     },
     /// Delete the full copy of a downsampled partition now, to free disk space. This cannot be undone. Needs --yes
     Confirm {
@@ -81,26 +77,13 @@ enum DownsamplingSubcommand {
     },
 }
 
-/// One partition, or with `None` all partitions to which the request applies.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct DayOrAll(Option<Date>);
-
-impl FromStr for DayOrAll {
-    type Err = ArgumentError;
-
-    fn from_str(text: &str) -> Result<Self, ArgumentError> {
-        match text {
-            ALL_DAYS => Ok(Self(None)),
-            day => (day.parse().map(|day| Self(Some(day)))).map_err(ArgumentError::NotDayOrAll),
-        }
+/// Checks the name of one partition, or the word for all partitions to which the request applies.
+fn parse_day_or_all(text: &str) -> Result<String, ArgumentError> {
+    if text == ALL_DAYS {
+        return Ok(text.to_owned());
     }
-}
-
-impl DayOrAll {
-    fn body(self, dry_run: bool) -> PartitionActionBody {
-        let day = self.0.map_or_else(|| ALL_DAYS.to_owned(), |day| day.to_string());
-        PartitionActionBody { day, dry_run }
-    }
+    let day: Date = text.parse().map_err(ArgumentError::NotDayOrAll)?;
+    Ok(day.to_string())
 }
 
 /// Error of `vtctl downsampling`.
@@ -150,22 +133,15 @@ impl<W: Write> DownsamplingCommand<'_, W> {
                 self.print(&response, write_trial).map(drop)
             }
             DownsamplingSubcommand::Set { file, day, force } => self.set(file, *day, *force).await,
-            DownsamplingSubcommand::Off => {
-                self.send_admin_request("/off", |dry_run| DisableDownsamplingBody { dry_run }, self.yes)
-                    .await
-            }
+            DownsamplingSubcommand::Off => self.send_admin_request("/off", json!({}), self.yes).await,
             // Needs no confirmation: it deletes nothing, and the undo period may be about to end.
-            DownsamplingSubcommand::Undo { day } => {
-                self.send_admin_request("/undo", |dry_run| day.body(dry_run), true)
-                    .await
-            }
+            DownsamplingSubcommand::Undo { day } => self.send_admin_request("/undo", json!({ "day": day }), true).await,
             DownsamplingSubcommand::Redo { day } => {
-                self.send_admin_request("/redo", |dry_run| day.body(dry_run), self.yes)
-                    .await
+                self.send_admin_request("/redo", json!({ "day": day }), self.yes).await
             }
             DownsamplingSubcommand::Confirm { day } => {
-                self.send_admin_request("/confirm", |dry_run| DayOrAll(Some(*day)).body(dry_run), self.yes)
-                    .await
+                let body = json!({ "day": day.to_string() });
+                self.send_admin_request("/confirm", body, self.yes).await
             }
         }
     }
@@ -189,12 +165,8 @@ impl<W: Write> DownsamplingCommand<'_, W> {
     }
 
     async fn run_trial(&self, file: &Path, rules: &str, day: Option<Date>) -> Result<String, DownsamplingCommandError> {
-        let body = RulesTrialBody {
-            rules: rules.to_owned(),
-            day: day.map(|day| day.to_string()),
-        };
         let path = format!("{BASE_PATH}/try");
-        let body = serde_json::to_string(&body)?;
+        let body = json!({ "rules": rules, "day": day.map(|day| day.to_string()) }).to_string();
         let response =
             requests::post_with_timeout(self.client, self.addrs, (&path, &body), true, REQUEST_TIMEOUT).await;
         response.map_err(|error| DownsamplingCommandError::from(error).in_file(file))
@@ -208,11 +180,7 @@ impl<W: Write> DownsamplingCommand<'_, W> {
             has_warnings = !self.print(&response, write_trial)?.warnings.is_empty();
         }
         // `force` keeps the node from trying the rules a second time.
-        let body = |dry_run| SetRulesBody {
-            rules,
-            force: true,
-            dry_run,
-        };
+        let body = json!({ "rules": rules, "force": true });
         let result = self.send_admin_request("/set", body, self.yes && !has_warnings).await;
         result.map_err(|error| match error {
             DownsamplingCommandError::NotConfirmed(effect, _) if has_warnings => {
@@ -225,15 +193,15 @@ impl<W: Write> DownsamplingCommand<'_, W> {
         })
     }
 
-    /// Sends an admin request. It is a dry run unless `is_confirmed` is true. `make_body` receives the value of
-    /// `dry_run`.
-    async fn send_admin_request<B: Serialize>(
+    /// Sends an admin request. It is a dry run unless `is_confirmed` is true.
+    async fn send_admin_request(
         &mut self,
         path: &str,
-        make_body: impl FnOnce(bool) -> B,
+        mut body: Value,
         is_confirmed: bool,
     ) -> Result<(), DownsamplingCommandError> {
-        let body = serde_json::to_string(&make_body(!is_confirmed))?;
+        body["dry_run"] = json!(!is_confirmed);
+        let body = body.to_string();
         let path = format!("{BASE_PATH}{path}");
         let response =
             requests::post_to_first_reachable(self.client, self.addrs, (&path, &body), REQUEST_TIMEOUT).await?;
@@ -253,15 +221,12 @@ impl<W: Write> DownsamplingCommand<'_, W> {
 impl DownsamplingCommandError {
     /// Attributes a 400 response to the rules file, which is usually its cause.
     fn in_file(self, file: &Path) -> Self {
-        match self {
-            Self::Request(NodeRequestError::Rejected {
-                status: 400,
-                code,
-                message,
-                ..
-            }) if code != Some(ErrorCode::TlsRequired) => Self::File(file.to_owned(), message),
-            other => other,
+        if let Self::Request(error) = &self
+            && let Some(message) = error.invalid_request_message()
+        {
+            return Self::File(file.to_owned(), message.to_owned());
         }
+        self
     }
 }
 

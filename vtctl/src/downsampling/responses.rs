@@ -1,6 +1,7 @@
 //! The human-readable form of retention rules, partitions and trial results.
 
-use crate::usage::{format_money, format_size, format_table};
+use crate::table::format_table;
+use crate::usage::{format_money, format_size};
 use common_model::date::Date;
 use common_server::api::retention_rules::{
     ActiveRetentionRules, ActiveTieringSettings, PartitionOverviewRow, PartitionStorageClass,

@@ -3,12 +3,12 @@
 use super::ImportCommandError;
 use super::checkpoint::{ImportCheckpoint, ImportCounts, InputProgress};
 use super::uploader::SpanUploader;
+use crate::escaped_output::print_status;
 use common_model::otlp::IgnoredFields;
 use common_model::span::Span;
 use common_model::time::UnixNanos;
 use common_trace_file::ParsedSpans;
 use std::fmt::Display;
-use std::io::{self, Write as _};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
@@ -124,6 +124,5 @@ fn print_limited(printed: &mut u32, message: &str) {
 
 /// Prints a line to stderr. Messages quote files and other servers, which must not control the terminal.
 pub(super) fn print(message: &str) {
-    // A failed write to stderr must not stop the import.
-    let _ = writeln!(io::stderr(), "{}", message.replace(char::is_control, " "));
+    print_status(&message.replace(char::is_control, " "));
 }

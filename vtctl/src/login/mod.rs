@@ -55,7 +55,7 @@ pub(crate) struct LogoutSummary {
     signed_out_of: Vec<String>,
 }
 
-/// The part of `/select/ui/session` that vtctl uses. Earlier releases lack it.
+/// The part of `/select/ui/session` that vtctl uses.
 #[derive(Deserialize)]
 struct LoginOptions {
     #[serde(default)]

@@ -23,7 +23,7 @@ use common_base::telemetry::MetricsRegistry;
 use common_base::tls::ServerTls;
 use common_cluster::{ClusterSettings, ExplicitFlags, PeerNode};
 use common_server::access::{AccessRequirement, AdminRequestGuard, RoutePermissions};
-use common_server::http::{ServerLifecycle, bind};
+use common_server::http::bind;
 use common_server::process::{ServerProcess, SetupError, ShutdownSignals, WorkerThreads, check_reachable};
 use common_server::rpc::{IdleKeepalive, NodeClientPool, NodeCredentials, write_frames};
 use common_server::running_queries::queries_router;
@@ -107,14 +107,7 @@ async fn run(
     let bucket = ConfiguredBucket::open(&config.tiering, &config.storage.storage_data_path)?;
     let backups = ConfiguredBackups::open(&config.backups, &config.snapshots, &config.tiering)?;
     let secrets = credentials.cluster_secrets();
-    let mut server = ServerProcess::new(
-        &config.http,
-        tls,
-        secrets.clone(),
-        ServerLifecycle::starting(),
-        flags,
-        metrics,
-    )?;
+    let mut server = ServerProcess::new(&config.http, tls, secrets.clone(), flags, metrics)?;
     // Other nodes keep their connections open: their writes must not fail because a connection is closed.
     server.change_limits(|limits| {
         limits.body.max_bytes = MAX_BODY_BYTES;

@@ -33,7 +33,7 @@ impl FrontendNode {
         let credentials = secret.credentials()?.with_tls(storage.tls.client()?);
         let tls = http.tls.server(None)?;
         let secrets = credentials.cluster_secrets();
-        let mut service = ServerProcess::new(http, tls, secrets.clone(), ServerLifecycle::starting(), flags, metrics)?;
+        let mut service = ServerProcess::new(http, tls, secrets.clone(), flags, metrics)?;
         if has_storage && storage.storage_node.is_empty() {
             return Err(SetupError::NoStorageNode);
         }

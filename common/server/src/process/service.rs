@@ -58,10 +58,10 @@ impl ServerProcess {
         config: &HttpConfig,
         tls: Option<ServerTls>,
         secrets: ClusterSecrets,
-        lifecycle: ServerLifecycle,
         flags: EffectiveFlags,
         metrics: MetricsRegistry,
     ) -> Result<Self, SetupError> {
+        let lifecycle = ServerLifecycle::starting();
         Ok(Self {
             signals: ShutdownSignals::listen()?,
             prefix: config.http_path_prefix.clone(),
