@@ -6,7 +6,7 @@ use super::peer::{
     PeerError,
 };
 use super::permitted;
-use super::propose::{ProposeError, ProposeOutcome};
+use super::propose::ProposeError;
 use super::raft::CommandReply;
 use common_cluster::{
     ClusterCommand, ClusterMember, ClusterState, CommandRejection, HeartbeatReports, NewMember, NodeId,
@@ -18,6 +18,10 @@ use tokio::time::timeout;
 
 /// Maximum time to wait for the state version that a hint count requires. Also the timeout for probing a joining node.
 const HANDLER_WAIT_TIMEOUT: Duration = Duration::from_secs(1);
+
+fn rejected(error: ProposeError) -> PeerError {
+    PeerError::Rejected(error.to_string())
+}
 
 #[boxed_async]
 impl Peer for ClusterCore {
@@ -127,7 +131,7 @@ impl Peer for ClusterCore {
         match self.proposer.propose(ClusterCommand::AddMember(member.clone())).await {
             Ok(_) => {}
             Err(ProposeError::Rejected(CommandRejection::IsMember(_))) => self.update_member(member).await?,
-            Err(error) => return Err(PeerError::Rejected(error.to_string())),
+            Err(error) => return Err(rejected(error)),
         }
         Ok(JoinAccepted { cluster })
     }
@@ -178,10 +182,7 @@ impl ClusterCore {
             return Ok(false);
         }
         // This node may not have applied the member's removal yet.
-        let newest = self.newest_state().await;
-        newest
-            .map(contains_member)
-            .map_err(|error| PeerError::Rejected(error.to_string()))
+        self.newest_state().await.map(contains_member).map_err(rejected)
     }
 
     /// Returns another member that has the same address as `new`. Requests for it would reach the wrong node.
@@ -211,21 +212,13 @@ impl ClusterCore {
         let last_day = self.last_day();
         tracing::warn!(%old, new = %member.id, addr = member.addr, "node rejoined with an empty disk and a new id");
         let command = ClusterCommand::Supersede { old, member, last_day };
-        let superseded = self.proposer.propose(command).await;
-        superseded
-            .map(|_: ProposeOutcome| ())
-            .map_err(|error| PeerError::Rejected(error.to_string()))
+        self.proposer.propose(command).await.map(drop).map_err(rejected)
     }
 
     async fn update_member(&self, member: NewMember) -> Result<(), PeerError> {
         self.check_addr_change(&member).await?;
         let last_day = self.last_day();
-        let updated = self
-            .proposer
-            .propose(ClusterCommand::UpdateMember { member, last_day })
-            .await;
-        updated
-            .map(|_: ProposeOutcome| ())
-            .map_err(|error| PeerError::Rejected(error.to_string()))
+        let command = ClusterCommand::UpdateMember { member, last_day };
+        self.proposer.propose(command).await.map(drop).map_err(rejected)
     }
 }

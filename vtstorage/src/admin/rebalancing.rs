@@ -8,21 +8,21 @@ use super::membership_effects::{
     describe_removal, describe_replacement,
 };
 use super::replication_report::{node_addr, replication_summary};
-use super::state::{AdminApiState, respond_with_state};
+use super::state::AdminApiState;
 use super::zone_risks::drained_zone_warning;
-use crate::admin_response::{effect_response, error_response, json_response, not_applied_response};
+use crate::admin_response::{AdminError, AdminResult, effect_response, json_response};
+use crate::lifecycle::MetadataError;
 use axum::Json;
 use axum::Router;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
-use axum::response::Response;
 use axum::routing::{get, post};
 use common_cluster::{
     ClusterCommand, ClusterState, CommandRejection, HeartbeatReports, MemberState, NodeId, SlotTransfer, check_drain,
     check_drain_fits, drain_command, plan_rebalancing, replication_status,
 };
-use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
+use common_server::api::admin::AdminErrorResponse;
 use common_server::api::membership::{
     ClusterRepairOutcome, ClusterRepairRequest, CommandResponses, CommittedCommandResponse, DrainRequest,
     ForcedRecoveryResponse, NodeAdminOutcome, NodeAdminRequest, NodeSelector, SlotTransferInfo, TransfersResponse,
@@ -79,30 +79,30 @@ pub(super) fn rebalancing_router() -> Router<AdminApiState> {
         (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
     )
 )]
-async fn list_transfers(State(api): State<AdminApiState>) -> Response {
+async fn list_transfers(State(api): State<AdminApiState>) -> AdminResult {
     let live = api.cluster.live_nodes();
     let replication = api.cluster.replication_status();
-    respond_with_state(&api, |state| {
-        let reports = api.cluster.heartbeat_reports();
-        let plan = plan_rebalancing(state, api.rebalance_config.limits, &reports, |node| {
-            live.contains(&node)
-        });
-        let running = state.transfers.running.values();
-        let summary = replication_summary(state, replication.as_ref());
-        // The number of misplaced slots is known even without a quorum: it follows from the last committed placement.
-        let replication = replication.unwrap_or_else(|| replication_status(state, &HeartbeatReports::new()));
-        TransfersResponse {
-            version: state.version,
-            epoch: state.epoch.0,
-            sealed: state.sealed.0,
-            paused: state.transfers.paused,
-            slots_left: replication.misplaced_count(),
-            slots_waiting: plan.waiting,
-            transfers: running.map(|transfer| transfer_info(state, transfer)).collect(),
-            replication: summary,
-            progress: api.progress.estimate(),
-        }
-    })
+    let state = &*api.require_state()?;
+    let reports = api.cluster.heartbeat_reports();
+    let plan = plan_rebalancing(state, api.rebalance_config.limits, &reports, |node| {
+        live.contains(&node)
+    });
+    let running = state.transfers.running.values();
+    let summary = replication_summary(state, replication.as_ref());
+    // The number of misplaced slots is known even without a quorum: it follows from the last committed placement.
+    let replication = replication.unwrap_or_else(|| replication_status(state, &HeartbeatReports::new()));
+    let transfers = TransfersResponse {
+        version: state.version,
+        epoch: state.epoch.0,
+        sealed: state.sealed.0,
+        paused: state.transfers.paused,
+        slots_left: replication.misplaced_count(),
+        slots_waiting: plan.waiting,
+        transfers: running.map(|transfer| transfer_info(state, transfer)).collect(),
+        replication: summary,
+        progress: api.progress.estimate(),
+    };
+    Ok(json_response(StatusCode::OK, transfers))
 }
 
 fn transfer_info(state: &ClusterState, transfer: &SlotTransfer) -> SlotTransferInfo {
@@ -124,13 +124,13 @@ fn transfer_info(state: &ClusterState, transfer: &SlotTransfer) -> SlotTransferI
 
 /// Pauses rebalancing.
 #[utoipa::path(post, path = "/cluster/transfers/pause", responses(CommandResponses))]
-async fn pause_transfers(State(api): State<AdminApiState>) -> Response {
+async fn pause_transfers(State(api): State<AdminApiState>) -> AdminResult {
     execute(&api, ClusterCommand::PauseTransfers { paused: true }).await
 }
 
 /// Resumes rebalancing.
 #[utoipa::path(post, path = "/cluster/transfers/resume", responses(CommandResponses))]
-async fn resume_transfers(State(api): State<AdminApiState>) -> Response {
+async fn resume_transfers(State(api): State<AdminApiState>) -> AdminResult {
     execute(&api, ClusterCommand::PauseTransfers { paused: false }).await
 }
 
@@ -138,13 +138,13 @@ async fn resume_transfers(State(api): State<AdminApiState>) -> Response {
 ///
 /// A new node then receives only new spans. Drains, disk pressure and repairs still move data.
 #[utoipa::path(post, path = "/cluster/transfers/keep_history", responses(CommandResponses))]
-async fn keep_history(State(api): State<AdminApiState>) -> Response {
+async fn keep_history(State(api): State<AdminApiState>) -> AdminResult {
     execute(&api, ClusterCommand::KeepHistory { keep: true }).await
 }
 
 /// Rebalances stored spans, which is the default.
 #[utoipa::path(post, path = "/cluster/transfers/move_history", responses(CommandResponses))]
-async fn move_history(State(api): State<AdminApiState>) -> Response {
+async fn move_history(State(api): State<AdminApiState>) -> AdminResult {
     execute(&api, ClusterCommand::KeepHistory { keep: false }).await
 }
 
@@ -152,40 +152,22 @@ async fn move_history(State(api): State<AdminApiState>) -> Response {
 ///
 /// Each storage node rewrites its blocks in the background, until rebalancing has ended.
 #[utoipa::path(post, path = "/cluster/transfers/reclaim", responses(CommandResponses))]
-async fn reclaim_moved_spans(State(api): State<AdminApiState>) -> Response {
+async fn reclaim_moved_spans(State(api): State<AdminApiState>) -> AdminResult {
     let note = "The nodes free the space in the background. See reclaimable_bytes in `vtctl transfers`.";
     execute_all(&api, vec![ClusterCommand::RequestReclaim], Some(note.to_owned())).await
 }
 
 type JsonRequest<T> = Result<Json<T>, JsonRejection>;
 
-fn find_member(selector: &NodeSelector, state: &ClusterState) -> Option<NodeId> {
+/// Finds the member with this id or address, and returns it with the state in which it was found.
+fn resolve_member(api: &AdminApiState, audit: &AuditContext, name: &str) -> AdminResult<(NodeId, Arc<ClusterState>)> {
+    let state = api.require_state()?;
     let mut members = state.members.values();
-    let is_match = |id: NodeId, addr: &str| id.to_string() == selector.node || addr == selector.node;
-    let found = members.find(|member| is_match(member.id, &member.addr));
-    found.map(|member| member.id)
-}
-
-/// Resolves the selected member, and returns it with the state in which it was found.
-fn resolve_member(
-    api: &AdminApiState,
-    audit: &AuditContext,
-    request: JsonRequest<NodeSelector>,
-) -> Result<(NodeId, Arc<ClusterState>), Box<Response>> {
-    let Json(selector) =
-        request.map_err(|rejection| Box::new(error_response(StatusCode::BAD_REQUEST, rejection.body_text())))?;
-    let no_cluster = || {
-        Box::new(error_response(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "this node has not joined a cluster yet",
-        ))
+    let found = members.find(|member| member.id.to_string() == name || member.addr == name);
+    let Some(node) = found.map(|member| member.id) else {
+        let message = format!("{name} is neither the id nor the address of a member");
+        return Err(AdminError(StatusCode::NOT_FOUND, message));
     };
-    let state = api.cluster.state().ok_or_else(no_cluster)?;
-    let unknown = || {
-        let message = format!("{} is neither the id nor the address of a member", selector.node);
-        Box::new(error_response(StatusCode::NOT_FOUND, message))
-    };
-    let node = find_member(&selector, &state).ok_or_else(unknown)?;
     audit.add_detail("node", node_addr(&state, node));
     Ok((node, state))
 }
@@ -207,45 +189,30 @@ async fn cancel_drain(
     State(api): State<AdminApiState>,
     audit: AuditContext,
     selector: JsonRequest<NodeSelector>,
-) -> Response {
+) -> AdminResult {
+    let Json(NodeSelector { node: name }) = selector?;
     let own = api.cluster.introduction().member;
-    let names_this_node =
-        |selector: &Json<NodeSelector>| selector.node == own.addr || selector.node == own.id.to_string();
-    if api.cluster.has_left() && selector.as_ref().is_ok_and(names_this_node) {
+    if api.cluster.has_left() && (name == own.addr || name == own.id.to_string()) {
         audit.add_detail("node", &own.addr);
         return rejoin(&api).await;
     }
-    match resolve_member(&api, &audit, selector) {
-        Ok((node, _)) => execute(&api, ClusterCommand::Rejoin { node }).await,
-        Err(response) => *response,
-    }
+    let (node, _) = resolve_member(&api, &audit, &name)?;
+    execute(&api, ClusterCommand::Rejoin { node }).await
 }
 
 /// Reverses this node's finished drain.
-async fn rejoin(api: &AdminApiState) -> Response {
+async fn rejoin(api: &AdminApiState) -> AdminResult {
     api.cluster.request_rejoin();
     let node = api.cluster.id();
     let is_active = |state: &ClusterState| state.member(node).is_some_and(|member| member.is_active());
-    let mut states = api.cluster.states();
-    let joined = states.wait_for(|state| state.as_deref().is_some_and(is_active));
-    let state = tokio::time::timeout(REJOIN_TIMEOUT, joined)
-        .await
-        .ok()
-        .and_then(|state| state.ok()?.clone());
-    match state {
-        Some(state) => json_response(
-            StatusCode::OK,
-            CommittedCommandResponse {
-                version: state.version,
-                changed: true,
-                note: None,
-            },
-        ),
-        None => error_response(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "this node has not rejoined yet, and keeps trying",
-        ),
-    }
+    let state = api.cluster.wait_for_state(REJOIN_TIMEOUT, is_active).await;
+    let state = state.ok_or_else(|| AdminError::unavailable("this node has not rejoined yet, and keeps trying"))?;
+    let body = CommittedCommandResponse {
+        version: state.version,
+        changed: true,
+        note: None,
+    };
+    Ok(json_response(StatusCode::OK, body))
 }
 
 /// Drains a node.
@@ -267,11 +234,8 @@ async fn drain_node(
     State(api): State<AdminApiState>,
     audit: AuditContext,
     request: JsonRequest<DrainRequest>,
-) -> Response {
-    let request = match request {
-        Ok(Json(request)) => request,
-        Err(error) => return error_response(StatusCode::BAD_REQUEST, error.body_text()),
-    };
+) -> AdminResult {
+    let Json(request) = request?;
     if request.dry_run {
         audit.mark_read_only();
     }
@@ -280,11 +244,9 @@ async fn drain_node(
     }
     let mut effects = BTreeMap::new();
     // The audit log records the last one as `node`.
-    for node in request.other_nodes.into_iter().chain([request.node]) {
-        match resolve_member(&api, &audit, Ok(Json(NodeSelector { node }))) {
-            Ok((node, state)) => effects.insert(node, describe_drain(&state, node)),
-            Err(response) => return *response,
-        };
+    for name in request.other_nodes.iter().chain([&request.node]) {
+        let (node, state) = resolve_member(&api, &audit, name)?;
+        effects.insert(node, describe_drain(&state, node));
     }
     let (nodes, effects): (Vec<NodeId>, Vec<String>) = effects.into_iter().unzip();
     if request.dry_run {
@@ -294,23 +256,11 @@ async fn drain_node(
     }
 }
 
-/// Splits the request into the selected node and the dry-run flag.
-fn split_request(request: JsonRequest<NodeAdminRequest>, audit: &AuditContext) -> (JsonRequest<NodeSelector>, bool) {
-    if request.as_ref().is_ok_and(|request| request.dry_run) {
-        audit.mark_read_only();
-    }
-    match request {
-        Ok(Json(NodeAdminRequest { node, dry_run })) => (Ok(Json(NodeSelector { node })), dry_run),
-        Err(error) => (Err(error), false),
-    }
-}
-
 /// Responds to the dry run of a drain or removal with its effect, or with an error if the request would be rejected.
-async fn checked_dry_run_response(api: &AdminApiState, nodes: &[NodeId], effect: String) -> Response {
-    match plan_drain(api, nodes).await {
-        Ok(_) => effect_response(with_zone_warning(api, nodes, Some(effect)).unwrap_or_default()),
-        Err(response) => *response,
-    }
+async fn checked_dry_run_response(api: &AdminApiState, nodes: &[NodeId], effect: String) -> AdminResult {
+    plan_drain(api, nodes).await?;
+    let effect = with_zone_warning(api, nodes, Some(effect));
+    Ok(effect_response(effect.unwrap_or_default()))
 }
 
 /// Appends the warning about the zones that draining `nodes` empties, if there is one.
@@ -325,36 +275,34 @@ fn with_zone_warning(api: &AdminApiState, nodes: &[NodeId], text: Option<String>
     }
 }
 
-async fn start_drain(api: &AdminApiState, nodes: &[NodeId], note: Option<String>) -> Response {
+async fn start_drain(api: &AdminApiState, nodes: &[NodeId], note: Option<String>) -> AdminResult {
     let note = with_zone_warning(api, nodes, note);
     loop {
-        let command = match plan_drain(api, nodes).await {
-            Ok(command) => command,
-            Err(response) => return *response,
-        };
+        let command = plan_drain(api, nodes).await?;
         match commit_all(api, vec![command], note.clone()).await {
-            Ok(response) => return response,
+            Ok(result) => return result,
             // Another drain came first, so check this one again. This ends, because fewer nodes are active each time.
             Err(CommandRejection::NoLongerActive(_)) => {}
-            Err(rejection) => return error_response(StatusCode::CONFLICT, rejection),
+            Err(rejection) => return Err(AdminError::conflict(rejection)),
         }
     }
 }
 
-/// Returns the command that drains `nodes`, or an error response if the other nodes cannot take over their spans.
-async fn plan_drain(api: &AdminApiState, nodes: &[NodeId]) -> Result<ClusterCommand, Box<Response>> {
-    let unavailable = |error: ProposeError| Box::new(error_response(StatusCode::SERVICE_UNAVAILABLE, error));
-    let conflict = |reason: String| Box::new(error_response(StatusCode::CONFLICT, reason));
-    let state = api.cluster.newest_state().await.map_err(unavailable)?;
+/// Returns the command that drains `nodes`, or an error if the other nodes cannot take over their spans.
+async fn plan_drain(api: &AdminApiState, nodes: &[NodeId]) -> AdminResult<ClusterCommand> {
+    let state = api.cluster.newest_state().await.map_err(AdminError::unavailable)?;
     let mut draining = ClusterState::clone(&state);
     for node in nodes.iter().copied() {
         check_drain(&draining, node)
             .and_then(|()| draining.apply(&ClusterCommand::Drain { node }))
-            .map_err(|rejection| conflict(rejection.to_string()))?;
+            .map_err(AdminError::conflict)?;
     }
     // The disk reports are unknown for a moment after an election.
-    api.cluster.wait_for_live_nodes().await.map_err(unavailable)?;
-    check_drain_fits(&state, &api.cluster.heartbeat_reports(), nodes).map_err(|error| conflict(error.to_string()))?;
+    api.cluster
+        .wait_for_live_nodes()
+        .await
+        .map_err(AdminError::unavailable)?;
+    check_drain_fits(&state, &api.cluster.heartbeat_reports(), nodes).map_err(AdminError::conflict)?;
     Ok(drain_command(&state, nodes))
 }
 
@@ -378,17 +326,14 @@ async fn remove_node(
     State(api): State<AdminApiState>,
     audit: AuditContext,
     request: JsonRequest<NodeAdminRequest>,
-) -> Response {
-    let (selector, dry_run) = split_request(request, &audit);
-    let (node, state) = match resolve_member(&api, &audit, selector) {
-        Ok(found) => found,
-        Err(response) => return *response,
-    };
-    let check_hint = "`vtctl members` shows whether the node is still a member";
-    let live = match api.cluster.wait_for_live_nodes().await {
-        Ok(live) => live,
-        Err(error) => return propose_error_response(error, check_hint),
-    };
+) -> AdminResult {
+    let Json(NodeAdminRequest { node: name, dry_run }) = request?;
+    if dry_run {
+        audit.mark_read_only();
+    }
+    let (node, state) = resolve_member(&api, &audit, &name)?;
+    let failed = |error| propose_error(error, "`vtctl members` shows whether the node is still a member");
+    let live = api.cluster.wait_for_live_nodes().await.map_err(failed)?;
     // The list is empty while it is unknown.
     let is_unreachable = |node: NodeId| !live.is_empty() && !live.contains(&node);
     if has_last_replica(&state, node, is_unreachable)
@@ -408,9 +353,8 @@ async fn remove_node(
         }
         return checked_dry_run_response(&api, &[node], effect).await;
     }
-    if let Err(error) = api.cluster.abandon_hints(node, leaves_immediately).await {
-        return propose_error_response(error, check_hint);
-    }
+    let abandoned = api.cluster.abandon_hints(node, leaves_immediately).await;
+    abandoned.map_err(failed)?;
     if leaves_immediately {
         execute(&api, ClusterCommand::Remove { node }).await
     } else {
@@ -425,17 +369,14 @@ async fn remove_node(
 /// Waits briefly for a state in which the leader has given the node's slots to others, if there are enough of them.
 async fn state_without_owner(api: &AdminApiState, node: NodeId) -> Option<Arc<ClusterState>> {
     let owns_nothing = |state: &ClusterState| state.placement.owned_slots(node).is_empty();
-    let mut states = api.cluster.states();
-    let replaced = states.wait_for(|state| state.as_deref().is_some_and(owns_nothing));
-    let state = tokio::time::timeout(CATCH_UP_TIMEOUT, replaced).await.ok()?.ok()?;
-    state.clone()
+    api.cluster.wait_for_state(CATCH_UP_TIMEOUT, owns_nothing).await
 }
 
 /// Removes a dead node that can never be drained.
-async fn remove_with_loss(api: &AdminApiState, state: &ClusterState, node: NodeId, dry_run: bool) -> Response {
+async fn remove_with_loss(api: &AdminApiState, state: &ClusterState, node: NodeId, dry_run: bool) -> AdminResult {
     let commands = removal_commands(state, node, api.cluster.last_day());
     if dry_run {
-        return effect_response(describe_lossy_removal(state, node, &commands));
+        return Ok(effect_response(describe_lossy_removal(state, node, &commands)));
     }
     let note = format!(
         "{} has left the cluster. `vtctl status` shows the next step",
@@ -462,11 +403,8 @@ async fn repair_cluster(
     State(api): State<AdminApiState>,
     audit: AuditContext,
     request: JsonRequest<ClusterRepairRequest>,
-) -> Response {
-    let repair = match request {
-        Ok(Json(repair)) => repair,
-        Err(error) => return error_response(StatusCode::BAD_REQUEST, error.body_text()),
-    };
+) -> AdminResult {
+    let Json(repair) = request?;
     audit.add_detail("accept_loss", repair.accept_loss.then_some(true));
     audit.add_detail("majority", repair.majority.then_some(true));
     if repair.dry_run {
@@ -474,30 +412,25 @@ async fn repair_cluster(
     }
     match (repair.node, repair.accept_loss, repair.majority) {
         (None, false, true) => force_recovery(&api, repair.dry_run).await,
-        (Some(node), false, false) => match resolve_member(&api, &audit, Ok(Json(NodeSelector { node }))) {
-            Ok((node, state)) => {
-                let effect = || {
-                    let waits = describe_waiting_replacement(&state, &api.cluster.heartbeat_reports(), node);
-                    describe_replacement(&state, node)
-                        + &waits.unwrap_or_default()
-                        + &describe_discarded_hints(&state, node).unwrap_or_default()
-                };
-                replace_node(&api, node, repair.dry_run.then(effect)).await
-            }
-            Err(response) => *response,
-        },
-        (None, true, false) if repair.dry_run => respond_with_state(&api, |state| AdminEffectResponse {
-            effect: describe_accepted_loss(state),
-        }),
+        (Some(name), false, false) => {
+            let (node, state) = resolve_member(&api, &audit, &name)?;
+            let effect = || {
+                let waits = describe_waiting_replacement(&state, &api.cluster.heartbeat_reports(), node);
+                describe_replacement(&state, node)
+                    + &waits.unwrap_or_default()
+                    + &describe_discarded_hints(&state, node).unwrap_or_default()
+            };
+            replace_node(&api, node, repair.dry_run.then(effect)).await
+        }
+        (None, true, false) if repair.dry_run => Ok(effect_response(describe_accepted_loss(&*api.require_state()?))),
         (None, true, false) => accept_loss(&api).await,
-        _ => error_response(
-            StatusCode::BAD_REQUEST,
+        _ => Err(AdminError::bad_request(
             "specify one of \"node\", \"accept_loss\": true and \"majority\": true",
-        ),
+        )),
     }
 }
 
-async fn accept_loss(api: &AdminApiState) -> Response {
+async fn accept_loss(api: &AdminApiState) -> AdminResult {
     let state = api.cluster.state();
     let has_loss = state.is_some_and(|state| !state.placement.slots_with_loss().is_empty());
     let note = "The nodes first fetch the copies that are left of these spans. The loss is accepted when `vtctl status` \
@@ -507,58 +440,41 @@ async fn accept_loss(api: &AdminApiState) -> Response {
 }
 
 /// Replaces a node that is down with other nodes. If `effect` is given, only responds with it.
-async fn replace_node(api: &AdminApiState, node: NodeId, effect: Option<String>) -> Response {
-    let check_hint = "`vtctl members` shows the state of the node";
-    let live = match api.cluster.wait_for_live_nodes().await {
-        Ok(live) => live,
-        Err(error) => return propose_error_response(error, check_hint),
-    };
+async fn replace_node(api: &AdminApiState, node: NodeId, effect: Option<String>) -> AdminResult {
+    let failed = |error| propose_error(error, "`vtctl members` shows the state of the node");
+    let live = api.cluster.wait_for_live_nodes().await.map_err(failed)?;
     if live.contains(&node) {
         let state = api.cluster.state();
         let addr = state.map_or_else(|| node.to_string(), |state| node_addr(&state, node));
         let message = format!("{addr} is not down: drain it instead (`vtctl drain {addr}`)");
-        return error_response(StatusCode::CONFLICT, message);
+        return Err(AdminError::conflict(message));
     }
     if let Some(effect) = effect {
-        return effect_response(effect);
+        return Ok(effect_response(effect));
     }
-    match api.cluster.abandon_hints(node, false).await {
-        Ok(()) => execute(api, ClusterCommand::SetDown { node }).await,
-        Err(error) => propose_error_response(error, check_hint),
-    }
+    api.cluster.abandon_hints(node, false).await.map_err(failed)?;
+    execute(api, ClusterCommand::SetDown { node }).await
 }
 
-async fn force_recovery(api: &AdminApiState, dry_run: bool) -> Response {
-    let lost_voters = match api.cluster.lost_voters().await {
-        Ok(lost_voters) => lost_voters,
-        Err(error) => return error_response(StatusCode::CONFLICT, error),
-    };
+async fn force_recovery(api: &AdminApiState, dry_run: bool) -> AdminResult {
+    let lost_voters = api.cluster.lost_voters().await.map_err(AdminError::conflict)?;
     if dry_run {
-        let may_have_missed_writes = api.cluster.may_have_missed_writes();
-        let Some(state) = api.cluster.recovery_state() else {
-            return error_response(
-                StatusCode::SERVICE_UNAVAILABLE,
-                "this node has not joined a cluster yet",
-            );
-        };
-        return effect_response(describe_forced_recovery(&state, &lost_voters, may_have_missed_writes));
+        let state = api.cluster.recovery_state().ok_or(MetadataError::NoCluster)?;
+        let effect = describe_forced_recovery(&state, &lost_voters, api.cluster.may_have_missed_writes());
+        return Ok(effect_response(effect));
     }
-    match api.cluster.request_forced_recovery().await {
-        Ok(()) => {
-            let note = "this node is exiting, and will become the leader when it is restarted".to_owned();
-            json_response(StatusCode::OK, ForcedRecoveryResponse { note })
-        }
-        Err(error) => error_response(StatusCode::INTERNAL_SERVER_ERROR, error),
-    }
+    let requested = api.cluster.request_forced_recovery().await;
+    requested.map_err(|error| AdminError(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+    let note = "this node is exiting, and will become the leader when it is restarted".to_owned();
+    Ok(json_response(StatusCode::OK, ForcedRecoveryResponse { note }))
 }
 
-async fn execute(api: &AdminApiState, command: ClusterCommand) -> Response {
+async fn execute(api: &AdminApiState, command: ClusterCommand) -> AdminResult {
     execute_all(api, vec![command], None).await
 }
 
-async fn execute_all(api: &AdminApiState, commands: Vec<ClusterCommand>, note: Option<String>) -> Response {
-    let committed = commit_all(api, commands, note).await;
-    committed.unwrap_or_else(|rejection| error_response(StatusCode::CONFLICT, rejection))
+async fn execute_all(api: &AdminApiState, commands: Vec<ClusterCommand>, note: Option<String>) -> AdminResult {
+    commit_all(api, commands, note).await.map_err(AdminError::conflict)?
 }
 
 /// Commits the commands in order, until one fails. `note` tells the operator what happens next, if the request has
@@ -567,7 +483,7 @@ async fn commit_all(
     api: &AdminApiState,
     commands: Vec<ClusterCommand>,
     note: Option<String>,
-) -> Result<Response, CommandRejection> {
+) -> Result<AdminResult, CommandRejection> {
     let mut body = CommittedCommandResponse {
         version: 0,
         changed: false,
@@ -582,22 +498,22 @@ async fn commit_all(
             }
             Err(error) if body.changed => {
                 let message = format!("only part of the request was applied. For the rest: {error}. {check_hint}");
-                return Ok(error_response(StatusCode::SERVICE_UNAVAILABLE, message));
+                return Ok(Err(AdminError::unavailable(message)));
             }
             Err(ProposeError::Rejected(rejection)) => return Err(rejection),
-            Err(error) => return Ok(not_applied_response(error, check_hint)),
+            Err(error) => return Ok(Err(AdminError::not_applied(error, check_hint))),
         }
     }
     // The client will probably ask this node for the result next, so wait until it is applied here. It is committed in
     // any case.
     api.cluster.wait_for_version(body.version, CATCH_UP_TIMEOUT).await;
-    Ok(json_response(StatusCode::OK, body))
+    Ok(Ok(json_response(StatusCode::OK, body)))
 }
 
-fn propose_error_response(error: ProposeError, check_hint: &str) -> Response {
+fn propose_error(error: ProposeError, check_hint: &str) -> AdminError {
     match error {
-        ProposeError::Rejected(error) => error_response(StatusCode::CONFLICT, error),
-        error => not_applied_response(error, check_hint),
+        ProposeError::Rejected(error) => AdminError::conflict(error),
+        error => AdminError::not_applied(error, check_hint),
     }
 }
 

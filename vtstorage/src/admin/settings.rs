@@ -5,13 +5,12 @@ use super::effect::{self, RetentionOverview, describe_standalone_retention, join
 use super::pending_changes::{self, PendingChangeReporter};
 use super::trash;
 use super::{lifecycle_report, transfer_rate};
-use crate::admin_response::{error_response, json_response, not_applied_response};
+use crate::admin_response::{AdminError, AdminResult, json_response};
 use crate::lifecycle::{ClusterSpanTotals, MetadataError, MetadataStore, TenantPolicyService};
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
-use axum::response::Response;
 use axum::routing::get;
 use axum::{Json, Router};
 use common_base::config::Period;
@@ -152,15 +151,10 @@ impl SettingsApi {
     }
 
     /// Applies a request, or only describes it if it is a dry run.
-    async fn change(&self, request: ClusterSettingsRequest, audit: AuditContext) -> Response {
-        if let Err(error) = self.metadata.require_state() {
-            return error_response(StatusCode::SERVICE_UNAVAILABLE, error);
-        }
+    async fn change(&self, request: ClusterSettingsRequest, audit: AuditContext) -> AdminResult {
+        self.metadata.require_state()?;
         // Some commands carry all settings: if this node were behind, they would undo changes made through other nodes.
-        let state = match self.metadata.newest_state().await {
-            Ok(state) => state,
-            Err(error) => return error_response(StatusCode::SERVICE_UNAVAILABLE, error),
-        };
+        let state = self.metadata.newest_state().await?;
         // Only a dry run waits for the other nodes, because a real change may be urgent.
         let affects_spans = request.replication_factor.is_none() && request.transfer_rate.is_none();
         let totals = if request.dry_run && affects_spans && !state.is_standalone() {
@@ -169,31 +163,29 @@ impl SettingsApi {
             None
         };
         let planned = plan_change(&request, &state, &self.engine, totals.as_ref());
-        let PlannedChange { command, effect, next } = match planned {
-            Ok(planned) => planned,
-            Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
-        };
+        let PlannedChange { command, effect, next } = planned.map_err(AdminError::bad_request)?;
         audit.add_detail("effect", &effect);
         if request.dry_run {
             audit.mark_read_only();
             let settings = self.settings(next.as_ref().unwrap_or(&state), totals.as_ref());
-            return json_response(StatusCode::OK, ClusterSettingsDryRun { settings, effect });
+            return Ok(json_response(
+                StatusCode::OK,
+                ClusterSettingsDryRun { settings, effect },
+            ));
         }
         if state.is_standalone() {
             // In a cluster, each node logs the change when it applies it.
             tracing::warn!("an operator is changing the settings. {effect}");
         }
-        match (self.execute(command).await, next) {
-            (Ok(()), Some(next)) => json_response(StatusCode::OK, self.settings(&next, None)),
-            (Ok(()), None) => json_response(StatusCode::OK, self.settings(&self.engine.standalone_state(), None)),
-            (Err(MetadataError::Propose(ProposeError::Rejected(error))), Some(_)) => {
-                error_response(StatusCode::BAD_REQUEST, error)
+        self.execute(command).await.map_err(|error| match error {
+            MetadataError::Propose(ProposeError::Rejected(error)) if next.is_some() => AdminError::bad_request(error),
+            MetadataError::Propose(error) => {
+                AdminError::not_applied(error, "`vtctl settings` shows the current settings")
             }
-            (Err(MetadataError::Propose(error)), _) => {
-                not_applied_response(error, "`vtctl settings` shows the current settings")
-            }
-            (Err(error), _) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
-        }
+            error => error.into(),
+        })?;
+        let next = next.map_or_else(|| self.engine.standalone_state(), Arc::new);
+        Ok(json_response(StatusCode::OK, self.settings(&next, None)))
     }
 
     pub(super) async fn execute(&self, command: ClusterCommand) -> Result<(), MetadataError> {
@@ -238,17 +230,14 @@ pub(super) fn settings_info(state: &ClusterState, engine: &Engine) -> ClusterSet
         (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
     )
 )]
-async fn get_settings(State(api): State<SettingsApi>) -> Response {
-    let state = match api.metadata.require_state() {
-        Ok(state) => state,
-        Err(error) => return error_response(StatusCode::SERVICE_UNAVAILABLE, error),
-    };
+async fn get_settings(State(api): State<SettingsApi>) -> AdminResult {
+    let state = api.metadata.require_state()?;
     let totals = if state.is_standalone() || state.pending_changes().is_empty() {
         None
     } else {
         api.collect_span_totals(&state).await
     };
-    json_response(StatusCode::OK, api.settings(&state, totals.as_ref()))
+    Ok(json_response(StatusCode::OK, api.settings(&state, totals.as_ref())))
 }
 
 /// Changes one setting, or confirms a pending change.
@@ -268,11 +257,8 @@ async fn change_settings(
     State(api): State<SettingsApi>,
     audit: AuditContext,
     request: Result<Json<ClusterSettingsRequest>, JsonRejection>,
-) -> Response {
-    match request {
-        Ok(Json(request)) => api.change(request, audit).await,
-        Err(error) => error_response(StatusCode::BAD_REQUEST, error.body_text()),
-    }
+) -> AdminResult {
+    api.change(request?.0, audit).await
 }
 
 /// A valid request that has not been applied yet.

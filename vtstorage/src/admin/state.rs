@@ -1,14 +1,10 @@
 //! Shared state of the `/cluster/*` handlers.
 
 use super::progress::ProgressEstimator;
-use crate::admin_response::{error_response, json_response};
 use crate::backups::RestoreReport;
-use crate::lifecycle::MetadataStore;
+use crate::lifecycle::{MetadataError, MetadataStore};
 use crate::transfer::{PeerLookup, ReplicaGcProgress};
-use axum::http::StatusCode;
-use axum::response::Response;
 use common_cluster::{ClusterState, ExplicitFlags};
-use serde::Serialize;
 use std::sync::Arc;
 use vtstorage_engine::store::Engine;
 use vtstorage_raft::{ClusterNode, RebalanceConfig};
@@ -27,16 +23,8 @@ pub(crate) struct AdminApiState {
     pub(crate) restore: RestoreReport,
 }
 
-/// Responds with JSON built from the cluster state, or with 503 while there is no state.
-pub(super) fn respond_with_state<T: Serialize>(
-    api: &AdminApiState,
-    build: impl FnOnce(&ClusterState) -> T,
-) -> Response {
-    match api.cluster.state() {
-        Some(state) => json_response(StatusCode::OK, build(&state)),
-        None => error_response(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "this node has not joined a cluster yet",
-        ),
+impl AdminApiState {
+    pub(super) fn require_state(&self) -> Result<Arc<ClusterState>, MetadataError> {
+        self.cluster.state().ok_or(MetadataError::NoCluster)
     }
 }

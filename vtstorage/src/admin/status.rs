@@ -12,13 +12,13 @@ use super::replication_report::{
 };
 use super::settings::{SettingsApi, settings_info};
 use super::slow_nodes::slow_node_warnings;
-use super::state::{AdminApiState, respond_with_state};
+use super::state::AdminApiState;
 use super::trash;
 use super::verification::{verification_info, verification_warnings, verify_replicas};
 use super::weight_warnings::weight_warning;
 use super::zone_risks::ZoneRisks;
 use super::{capacity, pending_changes};
-use crate::admin_response::{error_response, json_response};
+use crate::admin_response::{AdminError, AdminResult, json_response};
 use crate::lifecycle::restore_hold_warnings;
 use axum::Router;
 use axum::extract::State;
@@ -193,85 +193,85 @@ async fn collect_tiering_reports(api: &AdminApiState, live: &BTreeSet<NodeId>) -
         (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
     )
 )]
-async fn overview(State(api): State<AdminApiState>) -> Response {
+async fn overview(State(api): State<AdminApiState>) -> AdminResult {
     let node = &api.cluster;
     let consensus = api.cluster.consensus();
     let ClusterLiveness { has_quorum, live } = ClusterLiveness::determine(node).await;
     let tiering_reports = collect_tiering_reports(&api, &live).await;
     let replication = node.replication_status();
     let leader = consensus.leader.filter(|_| has_quorum);
-    respond_with_state(&api, |state| {
-        let mut summary = replication_summary(state, replication.as_ref());
-        // An operator who waits for `/cluster/in_sync` without success looks here for the reason.
-        let voter_warning = too_few_voters_warning(node).filter(|_| replication.is_some());
-        summary.backlog.reasons.extend(voter_warning.map(str::to_owned));
-        let mut warnings = cluster_warnings(state);
-        let reports = node.heartbeat_reports();
-        warnings.extend(stall_warnings(state, &reports));
-        warnings.extend(rewrite_warnings(state, &reports));
-        warnings.extend(transfer_warnings(state, &reports));
-        warnings.extend(restore_warnings(&api, state, &reports));
-        warnings.extend(slow_node_warnings(state));
-        warnings.extend(restore_hold_warnings(state, &api.engine));
-        warnings.extend(bucket_warnings(state, &tiering_reports));
-        warnings.extend(ZoneRisks::current(node).unwrap_or_default().warnings());
-        warnings.extend(weight_warning(state));
-        warnings.extend(capacity::shortfall_warnings(
-            state,
-            &reports,
-            api.rebalance_config.limits,
-        ));
-        warnings.extend(capacity::early_deletion_warning(state));
-        let outage = capacity::worst_outage(state, &reports);
-        warnings.extend(outage.as_ref().and_then(capacity::outage_warning));
-        let verification = verification_info(state, &reports);
-        warnings.extend(verification_warnings(&verification));
-        ClusterStatusResponse {
-            cluster: state.cluster.to_string(),
-            version: state.version,
-            epoch: state.epoch.0,
-            has_majority: has_quorum,
-            as_of: as_of(node),
-            leader: leader.map(|id| id.to_string()),
-            leader_addr: leader.map(|id| node_addr(state, id)),
-            term: consensus.term,
-            members: state.members.len(),
-            live: count_live_members(state, &live),
-            out_of_sync: replication
-                .as_ref()
-                .map(|replication| node_id_strings(&replication.missing)),
-            out_of_sync_addrs: replication
-                .as_ref()
-                .map(|replication| node_addrs(state, &replication.missing)),
-            replication: summary,
-            progress: api.progress.estimate(),
-            settings: settings_info(state, &api.engine),
-            flags_that_differ: ineffective_flags(api.flags, state),
-            waiting: pending_changes::list(state, &api.engine, None),
-            oldest_day: state.kept_from().0,
-            bin: trash::describe_trash(state, &api.engine),
-            old_days: lifecycle_summary(state),
-            restore: api.restore.summary.clone(),
-            left: node.departed_addrs(),
-            note: operator_note(&api),
-            warnings,
-            verification,
-            outage,
-            node: RespondingNodeInfo {
-                id: node.id().to_string(),
-                addr: node.introduction().member.addr,
-                in_sync: node.in_sync(),
-                damaged_blocks: api.engine.corrupt_parts().len(),
-                lease_ms: node
-                    .lease_remaining()
-                    .map_or(0, |lease| u64::try_from(lease.as_millis()).unwrap_or(u64::MAX)),
-                is_leader: consensus.is_leader && has_quorum,
-                clock_days_ahead: state
-                    .today
-                    .map(|today| i64::from(UnixNanos::now().day().0) - i64::from(today.0)),
-            },
-        }
-    })
+    let state = &*api.require_state()?;
+    let mut summary = replication_summary(state, replication.as_ref());
+    // An operator who waits for `/cluster/in_sync` without success looks here for the reason.
+    let voter_warning = too_few_voters_warning(node).filter(|_| replication.is_some());
+    summary.backlog.reasons.extend(voter_warning.map(str::to_owned));
+    let mut warnings = cluster_warnings(state);
+    let reports = node.heartbeat_reports();
+    warnings.extend(stall_warnings(state, &reports));
+    warnings.extend(rewrite_warnings(state, &reports));
+    warnings.extend(transfer_warnings(state, &reports));
+    warnings.extend(restore_warnings(&api, state, &reports));
+    warnings.extend(slow_node_warnings(state));
+    warnings.extend(restore_hold_warnings(state, &api.engine));
+    warnings.extend(bucket_warnings(state, &tiering_reports));
+    warnings.extend(ZoneRisks::current(node).unwrap_or_default().warnings());
+    warnings.extend(weight_warning(state));
+    warnings.extend(capacity::shortfall_warnings(
+        state,
+        &reports,
+        api.rebalance_config.limits,
+    ));
+    warnings.extend(capacity::early_deletion_warning(state));
+    let outage = capacity::worst_outage(state, &reports);
+    warnings.extend(outage.as_ref().and_then(capacity::outage_warning));
+    let verification = verification_info(state, &reports);
+    warnings.extend(verification_warnings(&verification));
+    let body = ClusterStatusResponse {
+        cluster: state.cluster.to_string(),
+        version: state.version,
+        epoch: state.epoch.0,
+        has_majority: has_quorum,
+        as_of: as_of(node),
+        leader: leader.map(|id| id.to_string()),
+        leader_addr: leader.map(|id| node_addr(state, id)),
+        term: consensus.term,
+        members: state.members.len(),
+        live: count_live_members(state, &live),
+        out_of_sync: replication
+            .as_ref()
+            .map(|replication| node_id_strings(&replication.missing)),
+        out_of_sync_addrs: replication
+            .as_ref()
+            .map(|replication| node_addrs(state, &replication.missing)),
+        replication: summary,
+        progress: api.progress.estimate(),
+        settings: settings_info(state, &api.engine),
+        flags_that_differ: ineffective_flags(api.flags, state),
+        waiting: pending_changes::list(state, &api.engine, None),
+        oldest_day: state.kept_from().0,
+        bin: trash::describe_trash(state, &api.engine),
+        old_days: lifecycle_summary(state),
+        restore: api.restore.summary.clone(),
+        left: node.departed_addrs(),
+        note: operator_note(&api),
+        warnings,
+        verification,
+        outage,
+        node: RespondingNodeInfo {
+            id: node.id().to_string(),
+            addr: node.introduction().member.addr,
+            in_sync: node.in_sync(),
+            damaged_blocks: api.engine.corrupt_parts().len(),
+            lease_ms: node
+                .lease_remaining()
+                .map_or(0, |lease| u64::try_from(lease.as_millis()).unwrap_or(u64::MAX)),
+            is_leader: consensus.is_leader && has_quorum,
+            clock_days_ahead: state
+                .today
+                .map(|today| i64::from(UnixNanos::now().day().0) - i64::from(today.0)),
+        },
+    };
+    Ok(json_response(StatusCode::OK, body))
 }
 
 /// Lists the storage nodes.
@@ -285,7 +285,7 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
         (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
     )
 )]
-async fn members(State(api): State<AdminApiState>) -> Response {
+async fn members(State(api): State<AdminApiState>) -> AdminResult {
     let node = &api.cluster;
     // vtctl sends commands to the listed addresses. On a clone, those belong to the original.
     if timeout(VERIFY_ADDR_TIMEOUT, node.wait_for_verified_addr())
@@ -293,7 +293,7 @@ async fn members(State(api): State<AdminApiState>) -> Response {
         .is_err()
     {
         let message = "this node is not reachable at its --cluster.advertiseAddr, so it may be a copy of another node";
-        return error_response(StatusCode::SERVICE_UNAVAILABLE, message);
+        return Err(AdminError::unavailable(message));
     }
     let consensus = api.cluster.consensus();
     let ClusterLiveness { has_quorum, live } = ClusterLiveness::determine(node).await;
@@ -304,45 +304,45 @@ async fn members(State(api): State<AdminApiState>) -> Response {
             .as_ref()
             .is_some_and(|replication| replication.hung.contains(&id))
     };
-    respond_with_state(&api, |state| {
-        let owners = state.placement.all_owners();
-        let member = |member: &ClusterMember| {
-            let id = member.id;
-            let is_live = live.contains(&member.id);
-            ClusterMemberInfo {
-                id: id.to_string(),
-                addr: member.addr.clone(),
-                zone: member.zone.clone(),
-                weight: member.weight.as_f64(),
-                incarnation: member.incarnation.to_string(),
-                state: match member.state {
-                    MemberState::Active => ClusterMemberState::Active,
-                    MemberState::Draining => ClusterMemberState::Draining,
-                    MemberState::Down => ClusterMemberState::Down,
-                },
-                live: is_live,
-                in_sync: has_quorum.then_some(is_live && member.in_sync() && !member.stopped && !is_hung(id)),
-                mark: member.stale_marker.map(|marker| StaleMarkerInfo {
-                    generation: marker.generation,
-                    closing: marker.closing,
-                }),
-                full: member.full,
-                crowded: member.disk_pressure,
-                stopped: member.stopped,
-                slots: owners.iter().filter(|replicas| replicas.contains(&id)).count(),
-                leader: has_quorum && consensus.leader == Some(id),
-                voter: consensus.voters.contains(&id),
-            }
-        };
-        let members = state.members.values().filter(|member| !has_left(member));
-        ClusterMembersResponse {
-            version: state.version,
-            has_majority: has_quorum,
-            as_of: as_of(node),
-            note: operator_note(&api),
-            members: members.map(member).collect(),
+    let state = api.require_state()?;
+    let owners = state.placement.all_owners();
+    let member = |member: &ClusterMember| {
+        let id = member.id;
+        let is_live = live.contains(&member.id);
+        ClusterMemberInfo {
+            id: id.to_string(),
+            addr: member.addr.clone(),
+            zone: member.zone.clone(),
+            weight: member.weight.as_f64(),
+            incarnation: member.incarnation.to_string(),
+            state: match member.state {
+                MemberState::Active => ClusterMemberState::Active,
+                MemberState::Draining => ClusterMemberState::Draining,
+                MemberState::Down => ClusterMemberState::Down,
+            },
+            live: is_live,
+            in_sync: has_quorum.then_some(is_live && member.in_sync() && !member.stopped && !is_hung(id)),
+            mark: member.stale_marker.map(|marker| StaleMarkerInfo {
+                generation: marker.generation,
+                closing: marker.closing,
+            }),
+            full: member.full,
+            crowded: member.disk_pressure,
+            stopped: member.stopped,
+            slots: owners.iter().filter(|replicas| replicas.contains(&id)).count(),
+            leader: has_quorum && consensus.leader == Some(id),
+            voter: consensus.voters.contains(&id),
         }
-    })
+    };
+    let members = state.members.values().filter(|member| !has_left(member));
+    let body = ClusterMembersResponse {
+        version: state.version,
+        has_majority: has_quorum,
+        as_of: as_of(node),
+        note: operator_note(&api),
+        members: members.map(member).collect(),
+    };
+    Ok(json_response(StatusCode::OK, body))
 }
 
 /// Lists the replicas of each slot.
@@ -356,34 +356,34 @@ async fn members(State(api): State<AdminApiState>) -> Response {
         (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
     )
 )]
-async fn slots(State(api): State<AdminApiState>) -> Response {
+async fn slots(State(api): State<AdminApiState>) -> AdminResult {
     let replication = api.cluster.replication_status();
-    respond_with_state(&api, |state| {
-        let under_replicated = replication.as_ref().map(ReplicationStatus::under_replicated_slots);
-        let slot = |(slot, history): (Slot, &Vec<PlacementEntry>)| {
-            let entry = |entry: &PlacementEntry| SlotHistoryEntry {
-                from: entry.from.0,
-                replicas: node_id_strings(&entry.replicas),
-                addrs: node_addrs(state, &entry.replicas),
-            };
-            let owners = state.placement.owners(slot);
-            SlotPlacementInfo {
-                slot: slot.0,
-                replicas: node_id_strings(owners),
-                addrs: node_addrs(state, owners),
-                under_replicated: under_replicated
-                    .as_ref()
-                    .map(|under_replicated| under_replicated.contains(slot)),
-                history: history.iter().map(entry).collect(),
-            }
+    let state = &*api.require_state()?;
+    let under_replicated = replication.as_ref().map(ReplicationStatus::under_replicated_slots);
+    let slot = |(slot, history): (Slot, &Vec<PlacementEntry>)| {
+        let entry = |entry: &PlacementEntry| SlotHistoryEntry {
+            from: entry.from.0,
+            replicas: node_id_strings(&entry.replicas),
+            addrs: node_addrs(state, &entry.replicas),
         };
-        let slots = (0..).map(Slot).zip(&state.placement.slots).map(slot).collect();
-        ClusterSlotsResponse {
-            version: state.version,
-            epoch: state.epoch.0,
-            slots,
+        let owners = state.placement.owners(slot);
+        SlotPlacementInfo {
+            slot: slot.0,
+            replicas: node_id_strings(owners),
+            addrs: node_addrs(state, owners),
+            under_replicated: under_replicated
+                .as_ref()
+                .map(|under_replicated| under_replicated.contains(slot)),
+            history: history.iter().map(entry).collect(),
         }
-    })
+    };
+    let slots = (0..).map(Slot).zip(&state.placement.slots).map(slot).collect();
+    let body = ClusterSlotsResponse {
+        version: state.version,
+        epoch: state.epoch.0,
+        slots,
+    };
+    Ok(json_response(StatusCode::OK, body))
 }
 
 /// Returns this node's view of the Raft group.
@@ -432,19 +432,12 @@ async fn raft(State(api): State<AdminApiState>) -> Response {
         (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
     )
 )]
-async fn digest(State(api): State<AdminApiState>) -> Response {
-    let Some(state) = api.cluster.state() else {
-        return error_response(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "this node has not joined a cluster yet",
-        );
-    };
+async fn digest(State(api): State<AdminApiState>) -> AdminResult {
+    let state = api.require_state()?;
     let epochs = ReplicaStore::epochs(api.engine.as_ref());
     let extent = api.gc_progress.retained_extent(&state, api.cluster.id(), &epochs);
-    let digests = match Leaf(&api.engine).digest(extent).await {
-        Ok(digests) => digests,
-        Err(error) => return error_response(StatusCode::INTERNAL_SERVER_ERROR, error),
-    };
+    let digests = Leaf(&api.engine).digest(extent).await;
+    let digests = digests.map_err(|error| AdminError(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
     let slots = digests.into_iter().map(|(slot, digest)| {
         let sum = format!("{:016x}", digest.sum);
         (
@@ -459,7 +452,7 @@ async fn digest(State(api): State<AdminApiState>) -> Response {
         node: api.cluster.id().to_string(),
         slots: slots.collect(),
     };
-    json_response(StatusCode::OK, digest)
+    Ok(json_response(StatusCode::OK, digest))
 }
 
 #[cfg(test)]

@@ -134,15 +134,10 @@ impl LocalNode {
     async fn admit_write(&self, write: &ReplicaWrite) -> Result<(Arc<ClusterState>, EpochWriteGuard), WriteError> {
         let mut state = self.state()?;
         if state.epoch < write.epoch {
-            let mut states = self.cluster.states();
-            let reached = states.wait_for(|state| state.as_ref().is_some_and(|state| state.epoch >= write.epoch));
-            if !matches!(tokio::time::timeout(CATCH_UP_TIMEOUT, reached).await, Ok(Ok(_))) {
-                return Err(WriteError::Unavailable(format!(
-                    "epoch {} is not known yet",
-                    write.epoch.0
-                )));
-            }
-            state = self.state()?;
+            let has_epoch = |state: &ClusterState| state.epoch >= write.epoch;
+            let reached = self.cluster.wait_for_state(CATCH_UP_TIMEOUT, has_epoch).await;
+            state =
+                reached.ok_or_else(|| WriteError::Unavailable(format!("epoch {} is not known yet", write.epoch.0)))?;
         }
         self.on_state_applied(&state);
         let guard = self.epochs.begin_write(write.epoch)?;

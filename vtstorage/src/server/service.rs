@@ -184,31 +184,19 @@ impl StorageService {
 #[boxed_async]
 impl Storage for StorageService {
     async fn hello(&self, _: Request<HelloRequest>) -> Result<Response<HelloResponse>, Status> {
-        let NodeHandshake {
-            protocol,
-            release,
-            commit,
-            node,
-            zone,
-            incarnation,
-            cluster,
-            version,
-            schemas,
-            seen,
-        } = self.host.handshake();
+        let handshake = self.host.handshake();
+        let cluster = handshake.cluster.map(|cluster| messages::id_to_bytes(cluster.0));
         Ok(Response::new(HelloResponse {
-            protocol,
-            release,
-            commit,
-            node: node.0,
-            incarnation: messages::id_to_bytes(incarnation.0),
-            cluster: cluster
-                .map(|cluster| messages::id_to_bytes(cluster.0))
-                .unwrap_or_default(),
-            version,
-            schemas,
-            seen: seen.into_iter().map(|node| node.0).collect(),
-            zone,
+            protocol: handshake.protocol,
+            release: handshake.release,
+            commit: handshake.commit,
+            node: handshake.node.0,
+            incarnation: messages::id_to_bytes(handshake.incarnation.0),
+            cluster: cluster.unwrap_or_default(),
+            version: handshake.version,
+            schemas: handshake.schemas,
+            seen: handshake.seen.into_iter().map(|node| node.0).collect(),
+            zone: handshake.zone,
             store: self.host.store_stats().map(store_stats_to_proto),
         }))
     }

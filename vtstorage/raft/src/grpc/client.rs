@@ -78,8 +78,12 @@ impl RemotePeer {
     /// Fails for a node whose release is too old, so that it is neither joined nor sent log entries that it would misread.
     async fn connection(&self) -> Result<&PeerConnection, PeerError> {
         let connection = self.0.as_ref().map_err(PeerError::clone)?;
-        connection.node.check_release().await.map_err(status_to_peer_error)?;
+        connection.node.check_release().await?;
         Ok(connection)
+    }
+
+    async fn client(&self) -> Result<AuthenticatedRaftClient, PeerError> {
+        Ok(self.connection().await?.client.clone())
     }
 }
 
@@ -89,12 +93,14 @@ struct PeerConnection {
     node: StorageNodeClient,
 }
 
-fn status_to_peer_error(status: Status) -> PeerError {
-    match status.code() {
-        Code::FailedPrecondition | Code::InvalidArgument | Code::Unauthenticated | Code::Unimplemented => {
-            PeerError::Rejected(status.message().to_owned())
+impl From<Status> for PeerError {
+    fn from(status: Status) -> Self {
+        match status.code() {
+            Code::FailedPrecondition | Code::InvalidArgument | Code::Unauthenticated | Code::Unimplemented => {
+                PeerError::Rejected(status.message().to_owned())
+            }
+            _ => PeerError::Unreachable(status.to_string()),
         }
-        _ => PeerError::Unreachable(status.to_string()),
     }
 }
 
@@ -115,22 +121,15 @@ fn invalid_json_error(error: serde_json::Error) -> PeerError {
 #[boxed_async]
 impl Peer for RemotePeer {
     async fn introduce(&self) -> Result<NodeIntroduction, PeerError> {
-        let response = self
-            .connection()
-            .await?
-            .unbound_client
-            .clone()
-            .introduce(IntroduceRequest {})
-            .await;
-        Ok(introduction_from_proto(
-            response.map_err(status_to_peer_error)?.into_inner(),
-        )?)
+        let mut client = self.connection().await?.unbound_client.clone();
+        let response = client.introduce(IntroduceRequest {}).await?;
+        Ok(introduction_from_proto(response.into_inner())?)
     }
 
     async fn consensus(&self, message: ConsensusMessage) -> Result<Vec<u8>, PeerError> {
         let call = message.kind;
         let message = raft_message_to_proto(message);
-        let mut client = self.connection().await?.client.clone();
+        let mut client = self.client().await?;
         let response = match call {
             RaftMessageKind::Append => client.append_entries(message).await,
             RaftMessageKind::Vote => client.vote(message).await,
@@ -144,32 +143,18 @@ impl Peer for RemotePeer {
                     .await
             }
         };
-        Ok(response.map_err(status_to_peer_error)?.into_inner().body.into())
+        Ok(response?.into_inner().body.into())
     }
 
     async fn lease(&self, request: LeaseRequest) -> Result<LeaseReply, PeerError> {
-        let response = self
-            .connection()
-            .await?
-            .client
-            .clone()
-            .lease(lease_request_to_proto(request))
-            .await;
-        Ok(lease_reply_from_proto(
-            response.map_err(status_to_peer_error)?.get_ref(),
-        ))
+        let response = self.client().await?.lease(lease_request_to_proto(request)).await?;
+        Ok(lease_reply_from_proto(response.get_ref()))
     }
 
     async fn forward(&self, command: ClusterCommand) -> Result<ForwardOutcome, PeerError> {
         let command = serde_json::to_vec(&command).map_err(invalid_json_error)?.into();
-        let response = self
-            .connection()
-            .await?
-            .client
-            .clone()
-            .forward(ForwardRequest { command })
-            .await;
-        let response = response.map_err(status_to_peer_error)?.into_inner();
+        let response = self.client().await?.forward(ForwardRequest { command }).await?;
+        let response = response.into_inner();
         if response.reply.is_empty() {
             Ok(ForwardOutcome::NotLeader(
                 Some(response.leader_addr).filter(|addr| !addr.is_empty()),
@@ -182,14 +167,7 @@ impl Peer for RemotePeer {
     }
 
     async fn join(&self, member: NewMember) -> Result<JoinAccepted, PeerError> {
-        let response = self
-            .connection()
-            .await?
-            .client
-            .clone()
-            .join(member_to_proto(member))
-            .await;
-        let response = response.map_err(status_to_peer_error)?.into_inner();
+        let response = self.client().await?.join(member_to_proto(member)).await?.into_inner();
         Ok(JoinAccepted {
             cluster: ClusterId(decode_id(&response.cluster)?),
         })
@@ -201,12 +179,8 @@ impl Peer for RemotePeer {
     }
 
     async fn confirm_no_hints(&self, target: NodeId, generation: u64, version: u64) -> Result<bool, PeerError> {
-        let confirmed = self
-            .connection()
-            .await?
-            .node
-            .confirm_no_hints(target, generation, version)
-            .await;
+        let node = &self.connection().await?.node;
+        let confirmed = node.confirm_no_hints(target, generation, version).await;
         confirmed.map_err(hint_count_error)
     }
 }

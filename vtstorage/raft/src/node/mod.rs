@@ -212,6 +212,17 @@ impl ClusterNode {
         self.core.wait_for_version(version, max_wait).await
     }
 
+    /// Waits up to `max_wait` for a state that meets a condition, and returns it.
+    pub async fn wait_for_state(
+        &self,
+        max_wait: Duration,
+        is_met: impl Fn(&ClusterState) -> bool + Send + Sync,
+    ) -> Option<Arc<ClusterState>> {
+        let mut states = self.states();
+        let met = states.wait_for(|state| state.as_deref().is_some_and(&is_met));
+        tokio::time::timeout(max_wait, met).await.ok()?.ok()?.clone()
+    }
+
     /// Returns this node's view of the Raft group.
     pub fn consensus(&self) -> ConsensusView {
         self.core.consensus.view()
@@ -476,14 +487,6 @@ impl ClusterNode {
         let mut fatal = self.core.fatal_error.subscribe();
         let failed = fatal.wait_for(Option::is_some).await;
         failed.ok().and_then(|reason| reason.clone()).unwrap_or_default()
-    }
-
-    /// Triggers a snapshot of the state, after which the Raft log before it is purged.
-    ///
-    /// # Errors
-    /// Fails if Raft has stopped.
-    pub async fn snapshot(&self) -> Result<(), super::ConsensusError> {
-        self.core.consensus.snapshot().await
     }
 }
 

@@ -10,7 +10,6 @@ use common_cluster::{
 use common_plan::contract::WriteError;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
 
 /// Timeout for marking a node as stale, and for each step needed before hints can be stored for it. Callers retry, and
 /// should learn of a failure quickly.
@@ -88,12 +87,12 @@ impl ClusterNode {
     /// Waits until the stale marker of this generation is applied locally, then registers this node as a hint holder
     /// for it. Each step has a timeout.
     async fn register_as_hint_holder(&self, target: NodeId, generation: u64) {
-        let mut states = self.states();
-        let marker_applied = states.wait_for(|state| {
-            let member = state.as_ref().and_then(|state| state.member(target));
-            member.is_some_and(|member| member.generation >= generation)
-        });
-        drop(timeout(MARK_STALE_TIMEOUT, marker_applied).await);
+        let has_marker = |state: &ClusterState| {
+            state
+                .member(target)
+                .is_some_and(|member| member.generation >= generation)
+        };
+        self.wait_for_state(MARK_STALE_TIMEOUT, has_marker).await;
         let _registration = self.core.hints.registration_lock.lock().await;
         let state = self.state();
         let member = state.as_ref().and_then(|state| state.member(target));

@@ -388,12 +388,6 @@ impl RaftConsensus {
         }
     }
 
-    /// Triggers a snapshot, which is built in the background.
-    pub(crate) async fn snapshot(&self) -> Result<(), ConsensusError> {
-        let triggered = self.raft.trigger().snapshot().await;
-        triggered.map_err(|fatal| ConsensusError::Stopped(fatal.to_string()))
-    }
-
     /// Stops Raft. Nothing more is written once this returns, but its last tasks may hold on to the disk a moment
     /// longer.
     pub(crate) async fn shutdown(&self) {

@@ -75,11 +75,6 @@ impl MetadataStore for LocalMetadataStore {
         }))
     }
 
-    async fn stored_tenants(&self, _: NodeId) -> Option<Vec<TenantId>> {
-        let usage = self.engine.tenant_usage(Vec::new()).await.ok()?;
-        Some(usage.into_keys().collect())
-    }
-
     fn replica_health(&self, day: Date) -> ReplicaHealth {
         let range = day.time_range();
         if self.engine.has_corruption_in(range, None) {

@@ -8,6 +8,7 @@ mod raft;
 pub use local::LocalMetadataStore;
 pub(crate) use raft::RaftMetadataStore;
 
+use crate::admin_response::AdminError;
 use common_cluster::{ClusterCommand, ClusterState, ErasureAdmin, Extent, NodeId, NodeTenantUsage, Slot, SlotSet};
 use common_macros::boxed_async;
 use common_model::date::Date;
@@ -46,6 +47,12 @@ impl From<MetadataError> for WriteError {
             MetadataError::Storage(error) => error.into(),
             error => Self::Unavailable(error.to_string()),
         }
+    }
+}
+
+impl From<MetadataError> for AdminError {
+    fn from(error: MetadataError) -> Self {
+        Self::unavailable(error)
     }
 }
 
@@ -93,12 +100,9 @@ pub trait MetadataStore: Send + Sync + 'static {
     /// Returns the other live nodes, which may have an erasure list that this node lacks.
     fn erasure_peers(&self) -> Vec<Arc<dyn ErasureAdmin>>;
 
-    /// Returns the usage of these tenants on a node, or `None` if it does not respond.
+    /// Returns the usage of these tenants on a node, or of all if the list is empty. `None` if it does not respond.
     async fn tenant_usage(&self, node: NodeId, tenants: Vec<TenantId>)
     -> Result<Option<NodeTenantUsage>, StorageError>;
-
-    /// Returns the tenants that have spans on a node's disk, or `None` if it does not respond.
-    async fn stored_tenants(&self, node: NodeId) -> Option<Vec<TenantId>>;
 
     /// Returns the number of days that a placement change allows for spans with future timestamps. A standalone store
     /// has no placement changes.

@@ -95,11 +95,6 @@ impl MetadataStore for RaftMetadataStore {
         Ok(response.ok().and_then(Result::ok))
     }
 
-    async fn stored_tenants(&self, node: NodeId) -> Option<Vec<TenantId>> {
-        let report = self.tenant_usage(node, Vec::new()).await.ok()??;
-        Some(report.tenants.into_keys().collect())
-    }
-
     fn future_days(&self) -> u32 {
         self.cluster.future_days()
     }

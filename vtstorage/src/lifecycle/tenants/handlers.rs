@@ -4,13 +4,13 @@ use super::effect::TenantPolicyEffect;
 use super::listing::tenants_response;
 use super::service::{TenantPolicyService, TenantRetentionSnapshot};
 use super::usage::TenantUsageEstimate;
-use crate::admin_response::{error_response, json_response, not_applied_response};
+use crate::admin_response::{AdminError, AdminResult, json_response};
 use crate::lifecycle::metadata_store::MetadataError;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
-use axum::response::Response;
+use axum::response::IntoResponse as _;
 use axum::routing::get;
 use axum::{Json, Router};
 use common_base::config::{ByteSize, Period};
@@ -59,6 +59,9 @@ impl TenantPolicyService {
     }
 }
 
+const DELETION_IN_PROGRESS: &str = "partitions of this tenant have left the trash and are being deleted, and this request \
+    would make part of them visible again. Nothing was changed: retry when the deletion has finished. The command under \
+    `bin` in `vtctl tenants` restores the partitions that are still in the trash";
 const RETENTION_HINT: &str = "Specify days, such as 30d, or `default` for the default retention";
 
 /// The reason why a request is invalid. Strings are the messages of the parsers.
@@ -219,17 +222,11 @@ fn plan_changes(
     })
 }
 
-/// The reason why a request was not applied.
-enum TenantRequestError {
-    Invalid(InvalidTenantRequest),
-    Forbidden(String),
-    DeletionInProgress,
-    Failed(MetadataError),
-}
-
-impl From<MetadataError> for TenantRequestError {
-    fn from(error: MetadataError) -> Self {
-        Self::Failed(error)
+fn metadata_error(error: MetadataError) -> AdminError {
+    match error {
+        MetadataError::Propose(ProposeError::Rejected(error)) => AdminError::bad_request(error),
+        MetadataError::Propose(error) => AdminError::not_applied(error, "`vtctl tenants` shows the current settings"),
+        error => error.into(),
     }
 }
 
@@ -238,12 +235,12 @@ async fn execute(
     request: &TenantPolicyRequest,
     scope: &AdminScope,
     audit: &AuditContext,
-) -> Result<TenantPolicyOutcome, TenantRequestError> {
-    let tenant = parse_tenant(request).map_err(TenantRequestError::Invalid)?;
+) -> AdminResult<TenantPolicyOutcome> {
+    let tenant = parse_tenant(request).map_err(AdminError::bad_request)?;
     let forbidden = |reason: &str| {
         audit.add_detail("tenant", tenant.to_string());
         audit.record_rejection(reason);
-        TenantRequestError::Forbidden(reason.to_owned())
+        AdminError(StatusCode::FORBIDDEN, reason.to_owned())
     };
     if !scope.includes(tenant) {
         return Err(forbidden("the user has no permission to administer this tenant"));
@@ -258,13 +255,13 @@ async fn execute(
         extended_retention,
         ..
     } = loop {
-        let usage = service.collect_usage(vec![tenant]).await?;
-        let planned = plan_changes(service, &service.latest_snapshot().await?, &usage, request)
-            .map_err(TenantRequestError::Invalid)?;
+        let usage = service.collect_usage(vec![tenant]).await.map_err(metadata_error)?;
+        let snapshot = service.latest_snapshot().await.map_err(metadata_error)?;
+        let planned = plan_changes(service, &snapshot, &usage, request).map_err(AdminError::bad_request)?;
         match planned.is_too_early && !request.dry_run {
             false => break planned,
             true if Instant::now() < deadline => sleep(RETRY_INTERVAL).await,
-            true => return Err(TenantRequestError::DeletionInProgress),
+            true => return Err(AdminError::conflict(DELETION_IN_PROGRESS)),
         }
     };
     // These limits protect the other tenants, who share the disks.
@@ -289,10 +286,11 @@ async fn execute(
     audit.add_detail("tenant", tenant.to_string());
     audit.add_detail("effect", &effect);
     for change in changes {
-        service.commit(change).await?;
+        service.commit(change).await.map_err(metadata_error)?;
     }
     tracing::warn!("an operator changed a tenant's retention or quota. {effect}");
-    Ok(TenantPolicyOutcome::Applied(service.list_tenants(scope).await?))
+    let listing = service.list_tenants(scope).await.map_err(metadata_error)?;
+    Ok(TenantPolicyOutcome::Applied(listing))
 }
 
 /// Lists the tenants that have their own retention or quota.
@@ -306,11 +304,8 @@ async fn execute(
         (status = 503, description = "The settings or the usage are unavailable", body = AdminErrorResponse),
     )
 )]
-async fn list_tenant_policies(State(service): State<TenantPolicyService>, scope: AdminScope) -> Response {
-    match service.list_tenants(&scope).await {
-        Ok(listing) => json_response(StatusCode::OK, listing),
-        Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
-    }
+async fn list_tenant_policies(State(service): State<TenantPolicyService>, scope: AdminScope) -> AdminResult {
+    Ok(json_response(StatusCode::OK, service.list_tenants(&scope).await?))
 }
 
 /// Changes a tenant's retention or quota.
@@ -341,33 +336,13 @@ async fn change_tenant_policy(
     scope: AdminScope,
     audit: AuditContext,
     request: Result<Json<TenantPolicyRequest>, JsonRejection>,
-) -> Response {
-    let request = match request {
-        Ok(Json(request)) => request,
-        Err(error) => return error_response(StatusCode::BAD_REQUEST, error.body_text()),
-    };
-    match execute(&service, &request, &scope, &audit).await {
-        Ok(body) => json_response(StatusCode::OK, body),
-        Err(TenantRequestError::DeletionInProgress) => error_response(
-            StatusCode::CONFLICT,
-            "partitions of this tenant have left the trash and are being deleted, and this request would make part of \
-             them visible again. Nothing was changed: retry when the deletion has finished. The command under `bin` \
-             in `vtctl tenants` restores the partitions that are still in the trash",
-        ),
-        Err(TenantRequestError::Forbidden(reason)) => {
-            let mut response = error_response(StatusCode::FORBIDDEN, reason);
-            ErrorCode::AdminPermissionRequired.add_to(response.headers_mut());
-            response
-        }
-        Err(TenantRequestError::Invalid(error)) => error_response(StatusCode::BAD_REQUEST, error),
-        Err(TenantRequestError::Failed(MetadataError::Propose(ProposeError::Rejected(error)))) => {
-            error_response(StatusCode::BAD_REQUEST, error)
-        }
-        Err(TenantRequestError::Failed(MetadataError::Propose(error))) => {
-            not_applied_response(error, "`vtctl tenants` shows the current settings")
-        }
-        Err(TenantRequestError::Failed(error)) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
+) -> AdminResult {
+    let outcome = execute(&service, &request?.0, &scope, &audit).await;
+    let mut response = outcome.map(|body| json_response(StatusCode::OK, body)).into_response();
+    if response.status() == StatusCode::FORBIDDEN {
+        ErrorCode::AdminPermissionRequired.add_to(response.headers_mut());
     }
+    Ok(response)
 }
 
 #[cfg(test)]

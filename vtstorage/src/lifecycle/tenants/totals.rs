@@ -2,7 +2,7 @@
 
 use super::service::TenantPolicyService;
 use crate::lifecycle::metadata_store::MetadataError;
-use common_cluster::ClusterState;
+use common_cluster::{ClusterState, NodeId};
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use futures::future::join_all;
@@ -39,16 +39,12 @@ impl TenantPolicyService {
         }
 
         // A small tenant may have spans on a few nodes only.
-        let requests: Vec<_> = state
-            .members
-            .keys()
-            .map(|node| self.metadata.stored_tenants(*node))
-            .collect();
-        let responses = join_all(requests).await;
+        let request = |node: &NodeId| self.metadata.tenant_usage(*node, Vec::new());
+        let responses = join_all(state.members.keys().map(request)).await;
         for (member, response) in state.members.values().zip(responses) {
             match response {
-                Some(stored) => tenants.extend(stored),
-                None => uncertainty = Some(format!("{} did not respond", member.addr)),
+                Ok(Some(usage)) => tenants.extend(usage.tenants.into_keys()),
+                Ok(None) | Err(_) => uncertainty = Some(format!("{} did not respond", member.addr)),
             }
         }
         tenants.retain(|tenant| state.tenants.retention_days(*tenant).is_none());

@@ -2,12 +2,10 @@
 
 use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringService};
-use crate::admin_response::{effect_response, error_response};
+use crate::admin_response::{AdminError, AdminResult, effect_response};
 use axum::Json;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
-use axum::http::StatusCode;
-use axum::response::Response;
 use common_cluster::{PartitionReopening, ReopenError};
 use common_model::date::{Date, DateError};
 use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
@@ -45,34 +43,25 @@ pub(super) async fn reopen_partitions(
     State(service): State<Arc<TieringService>>,
     audit: AuditContext,
     request: Result<Json<ReopenRequest>, JsonRejection>,
-) -> Response {
-    let Json(request) = match request {
-        Ok(request) => request,
-        Err(rejection) => return error_response(StatusCode::BAD_REQUEST, rejection.body_text()),
-    };
+) -> AdminResult {
+    let Json(request) = request?;
     if request.dry_run {
         audit.mark_read_only();
     }
-    let snapshot = match service.metadata.latest_snapshot().await {
-        Ok(snapshot) => snapshot,
-        Err(error) => return error_response(StatusCode::SERVICE_UNAVAILABLE, error),
-    };
-    let reopening = match to_reopening(&request, &snapshot) {
-        Ok(reopening) => reopening,
-        Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
-    };
+    let snapshot = service.metadata.latest_snapshot().await;
+    let snapshot = snapshot.map_err(AdminError::unavailable)?;
+    let reopening = to_reopening(&request, &snapshot).map_err(AdminError::bad_request)?;
     if let Err(rejection) = reopening.check_final(&snapshot.context.downsampling, &snapshot.tiering) {
         let message = format!("{rejection}. Without a date, `vtctl reopen` reopens all later partitions");
-        return error_response(StatusCode::CONFLICT, message);
+        return Err(AdminError::conflict(message));
     }
     let effect = describe(reopening, &snapshot);
     audit.add_detail("effect", &effect);
-    if !request.dry_run
-        && let Err(error) = service.reopen(reopening, &snapshot).await
-    {
-        return error_response(StatusCode::SERVICE_UNAVAILABLE, error);
+    if !request.dry_run {
+        let reopened = service.reopen(reopening, &snapshot).await;
+        reopened.map_err(AdminError::unavailable)?;
     }
-    effect_response(effect)
+    Ok(effect_response(effect))
 }
 
 impl TieringService {
