@@ -3,7 +3,7 @@
 
 use super::core::ClusterCore;
 use super::peer::{NodeIntroduction, Peer, PeerConnector};
-use common_cluster::{ClusterMember, ClusterState, NodeId};
+use common_cluster::{ClusterState, NodeId};
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,18 +37,11 @@ pub(super) async fn probe_members(
     state: &ClusterState,
     own_id: NodeId,
 ) -> BTreeMap<NodeId, NodeIntroduction> {
-    let probe_member = |member: &ClusterMember| {
-        let id = member.id;
-        let incarnation = member.incarnation;
-        let addr = member.addr.clone();
-        async move {
-            if id == own_id {
-                return None;
-            }
-            let found = probe(peers.peer_at(&addr)).await?;
-            (found.member.id == id && found.member.incarnation == incarnation).then_some((id, found))
-        }
-    };
-    let responses = join_all(state.members.values().map(probe_member)).await;
+    let others = state.members.values().filter(|member| member.id != own_id);
+    let responses = join_all(others.map(|member| async move {
+        let found = probe(peers.peer_at(&member.addr)).await?;
+        (found.member.id == member.id && found.member.incarnation == member.incarnation).then_some((member.id, found))
+    }))
+    .await;
     responses.into_iter().flatten().collect()
 }

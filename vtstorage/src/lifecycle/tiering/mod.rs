@@ -55,7 +55,6 @@ use super::closing_gate::ClosingGate;
 use super::metadata_store::{MetadataError, MetadataStore};
 use crate::job::{BackgroundJob, JobRunner};
 use crate::snapshots::RestoreRecord;
-use axum::extract::rejection::JsonRejection;
 use common_base::backoff::Backoff;
 use common_cluster::{
     ColdRun, DownsamplingState, NodeId, PredecessorFolder, SlotSet, TieringChange, TieringFolder, TieringState,
@@ -121,8 +120,6 @@ enum TieringError {
     SuspendedAfterForcedRecovery,
     #[error("this node has no --bucket.url")]
     BucketNotConfigured,
-    #[error(transparent)]
-    BadRequest(#[from] JsonRejection),
     #[error("expected a date such as 2026-03-14, or `all`, got {0:?}")]
     InvalidDate(String),
     #[error("partition {0} is not in the bucket")]

@@ -8,12 +8,11 @@ use super::adopt::{PARTITION_CONCURRENCY, partition_version};
 use super::marker::{FolderMarker, JobId};
 use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringService, visible_runs};
-use crate::admin_response::{effect_response, error_response};
+use crate::admin_response::{AdminError, AdminResult, effect_response};
 use axum::Json;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
-use axum::response::Response;
 use common_cluster::{RecoveryChange, TieringChange};
 use common_model::date::Date;
 use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
@@ -59,15 +58,14 @@ pub(super) async fn repair_bucket(
     State(service): State<Arc<TieringService>>,
     audit: AuditContext,
     request: Result<Json<BucketActionRequest>, JsonRejection>,
-) -> Response {
-    let repair = async {
-        let Json(request) = request?;
-        if request.dry_run {
-            audit.mark_read_only();
-        }
-        service.repair(DiscardScope::Nothing, request.dry_run).await
-    };
-    outcome_response(repair.await)
+) -> AdminResult {
+    let Json(request) = request?;
+    if request.dry_run {
+        audit.mark_read_only();
+    }
+    Ok(effect_response(
+        service.repair(DiscardScope::Nothing, request.dry_run).await?,
+    ))
 }
 
 /// Restores lost objects where possible, and discards the spans in the others.
@@ -87,32 +85,28 @@ pub(super) async fn discard_lost_objects(
     State(service): State<Arc<TieringService>>,
     audit: AuditContext,
     request: Result<Json<BucketDiscardRequest>, JsonRejection>,
-) -> Response {
-    let discard = async {
-        let Json(request) = request?;
-        let discard = match request.discard.parse() {
-            Ok(day) => DiscardScope::Day(day),
-            Err(_) if request.discard == "all" => DiscardScope::All,
-            Err(_) => return Err(TieringError::InvalidDate(request.discard)),
-        };
-        audit.add_detail("day", request.discard);
-        if request.dry_run {
-            audit.mark_read_only();
-        }
-        service.repair(discard, request.dry_run).await
+) -> AdminResult {
+    let Json(request) = request?;
+    let discard = match request.discard.parse() {
+        Ok(day) => DiscardScope::Day(day),
+        Err(_) if request.discard == "all" => DiscardScope::All,
+        Err(_) => return Err(TieringError::InvalidDate(request.discard).into()),
     };
-    outcome_response(discard.await)
+    audit.add_detail("day", request.discard);
+    if request.dry_run {
+        audit.mark_read_only();
+    }
+    Ok(effect_response(service.repair(discard, request.dry_run).await?))
 }
 
-/// Builds the response to an admin request from its effect or its error.
-pub(super) fn outcome_response(effect: Result<String, TieringError>) -> Response {
-    match effect {
-        Ok(effect) => effect_response(effect),
-        Err(TieringError::BadRequest(error)) => error_response(StatusCode::BAD_REQUEST, error.body_text()),
-        Err(error @ TieringError::InvalidDate(_)) => error_response(StatusCode::BAD_REQUEST, error),
-        Err(error @ TieringError::NotInBucket(_)) => error_response(StatusCode::NOT_FOUND, error),
-        Err(error @ TieringError::Rejected(_)) => error_response(StatusCode::CONFLICT, error),
-        Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
+impl From<TieringError> for AdminError {
+    fn from(error: TieringError) -> Self {
+        match error {
+            TieringError::InvalidDate(_) => Self::bad_request(error),
+            TieringError::NotInBucket(_) => Self(StatusCode::NOT_FOUND, error.to_string()),
+            TieringError::Rejected(_) => Self::conflict(error),
+            _ => Self::unavailable(error),
+        }
     }
 }
 

@@ -7,10 +7,10 @@ use super::marker::{FolderMarker, JobId, StoredMarker};
 use super::metadata::TieringSnapshot;
 use super::take_over_effect::TakeOverEffect;
 use super::{POLL_INTERVAL, TieringError, TieringService};
+use crate::admin_response::{AdminResult, effect_response};
 use axum::Json;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
-use axum::response::Response;
 use common_cluster::{ClusterCommand, FolderOwnership, RecoveryChange};
 use common_model::date::Date;
 use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
@@ -42,15 +42,12 @@ pub(super) async fn take_over_bucket_folders(
     State(service): State<Arc<TieringService>>,
     audit: AuditContext,
     request: Result<Json<BucketActionRequest>, JsonRejection>,
-) -> Response {
-    let take_over = async {
-        let Json(request) = request?;
-        if request.dry_run {
-            audit.mark_read_only();
-        }
-        service.take_over(request.dry_run).await
-    };
-    super::repair::outcome_response(take_over.await)
+) -> AdminResult {
+    let Json(request) = request?;
+    if request.dry_run {
+        audit.mark_read_only();
+    }
+    Ok(effect_response(service.take_over(request.dry_run).await?))
 }
 
 /// The reason why a takeover would do harm now.
