@@ -1,5 +1,6 @@
 use crate::admin::settings::*;
 use crate::lifecycle::LocalMetadataStore;
+use axum::response::IntoResponse as _;
 use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use serde_json::{Value, json};
 use vtstorage_engine::store::testing::{TODAY, config, environment, message, spans, write};
@@ -17,6 +18,7 @@ fn settings_api(engine: &Arc<Engine>) -> SettingsApi {
 async fn post_settings(engine: &Arc<Engine>, body: &str) -> (StatusCode, Value) {
     let change = serde_json::from_str(body).unwrap();
     let response = change_settings(State(settings_api(engine)), AuditContext::default(), Ok(Json(change))).await;
+    let response = response.into_response();
     let status = response.status();
     let bytes = axum::body::to_bytes(response.into_body(), 1 << 20).await.unwrap();
     (status, serde_json::from_slice(&bytes).unwrap())
