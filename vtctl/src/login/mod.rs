@@ -58,7 +58,6 @@ pub(crate) struct LogoutSummary {
 /// The part of `/select/ui/session` that vtctl uses.
 #[derive(Deserialize)]
 struct LoginOptions {
-    #[serde(default)]
     device_logins: Vec<DeviceLoginOption>,
 }
 
