@@ -186,6 +186,8 @@ fn to_inline_string(value: &OrderedJson) -> String {
     match value {
         OrderedJson::Scalar(Value::Null) => String::new(),
         OrderedJson::Scalar(Value::String(text)) => text.clone(),
+        // JSON would write the weight 1 as `1.0`, and a short time as `1e-6`.
+        OrderedJson::Scalar(number) if number.is_f64() => number.as_f64().unwrap_or_default().to_string(),
         OrderedJson::Scalar(other) => other.to_string(),
         other => {
             let mut flat = Vec::new();
@@ -258,6 +260,12 @@ nodes
   -      longer  -     2.5
 ";
         assert_eq!(rendered(json), expected);
+    }
+
+    #[test]
+    fn floats_have_no_needless_fraction_or_exponent() {
+        assert_eq!(rendered(r#"{"weight":1.0}"#), "weight  1\n");
+        assert_eq!(rendered(r#"{"seconds":1e-6}"#), "seconds  0.000001\n");
     }
 
     #[test]
