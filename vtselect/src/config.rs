@@ -3,7 +3,7 @@
 use crate::notifier::NotifierConfig;
 use crate::prometheus::remote_write::RemoteWriteConfig;
 use crate::ui::UiConfig;
-use clap::Args;
+use clap::{Args, Command};
 use common_base::config::{ByteSize, ListenAddr, Period};
 use common_base::memory::MemoryBudget;
 use common_model::span::sampling::{DEFAULT_MAX_SAMPLING_WEIGHT, SamplingRules, SamplingSettings, SamplingSource};
@@ -206,51 +206,24 @@ impl SelectConfig {
 }
 
 impl Default for SelectConfig {
-    /// Returns the default value of every flag.
     fn default() -> Self {
-        Self {
-            search_max_traces: 10_000,
-            search_max_spans_per_trace: 1_000_000,
-            search_max_links: 200_000,
-            search_max_span_names: 1_000,
-            search_ignore_sampling: false,
-            search_sampling_sources: SamplingSource::defaults(),
-            search_max_sampling_weight: DEFAULT_MAX_SAMPLING_WEIGHT,
-            search_max_query_duration: Period::from_secs(30),
-            search_max_concurrent_requests: 0,
-            search_max_queue_duration: Period::from_secs(10),
-            search_max_memory_per_query: ByteSize::mib(512),
-            search_max_memory: ByteSize::default(),
-            search_allow_partial_response: AllowPartial::Traces,
-            search_log_slow_query_duration: Period::from_secs(5),
-            erase_max_entries: 1_000_000,
-            jaeger_listen_addr: ListenAddr::default(),
-            jaeger_max_clock_skew_adjust: Period::default(),
-            http_disable_cors: false,
-            usage_gigabyte_price: None,
-            usage_bucket_gigabyte_price: None,
-            retention_trial_spans: 3_000_000,
-            usage_currency: "USD".to_owned(),
-            mcp_disable: false,
-            federation_config: None,
-            memory_budget: MemoryBudget::default(),
-            prices: PricesConfig::default(),
-            remote_write: RemoteWriteConfig::default(),
-            notifier: NotifierConfig::default(),
-            ui: UiConfig::default(),
-        }
+        flag_defaults()
     }
+}
+
+/// Returns the flags of an empty command line.
+pub(crate) fn flag_defaults<T: Args>() -> T {
+    let matches = T::augment_args(Command::new("vtselect")).get_matches_from(["vtselect"]);
+    T::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::FromArgMatches;
 
     #[test]
-    fn flag_defaults_match_the_default_impl() {
-        let command = SelectConfig::augment_args(clap::Command::new("vtselect").no_binary_name(true));
-        let parsed = SelectConfig::from_arg_matches(&command.get_matches_from(Vec::<String>::new())).unwrap();
-        assert_eq!(parsed, SelectConfig::default());
+    fn queries_default_to_the_sampling_settings_of_rollups() {
+        let rules = SelectConfig::default().runner_options().sampling_rules;
+        assert_eq!(*rules.settings(), SamplingSettings::default());
     }
 }

@@ -5,6 +5,7 @@
 //!
 //! A *store* is one instance of the storage engine, either in this process or on a storage node.
 
+mod api_call;
 mod api_error;
 mod archive;
 mod compression;
@@ -20,6 +21,7 @@ mod mcp;
 pub mod node;
 mod notifier;
 mod openapi;
+mod otlp_names;
 mod prometheus;
 mod retention;
 mod router;

@@ -36,16 +36,8 @@ pub(crate) fn write_envelope_end(out: &mut Vec<u8>, total: usize, missing: &[Mis
         ids::write_trace_id(out, *id);
         out.extend_from_slice(b"\"},");
     }
-    close_list(out);
+    json::close_list(out);
     out.push(b'}');
-}
-
-/// Closes a JSON array in which every item was written with a trailing comma.
-pub(crate) fn close_list(out: &mut Vec<u8>) {
-    if out.last() == Some(&b',') {
-        out.pop();
-    }
-    out.push(b']');
 }
 
 /// Error of the Jaeger v1 API. The HTTP status is repeated as the code in the envelope, which is sent as plain text, as

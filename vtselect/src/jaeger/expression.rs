@@ -7,7 +7,6 @@
 use super::envelope::JaegerApiError;
 use super::grpc::message::expression::expression::Term;
 use super::grpc::message::expression::{Call, Scalar};
-use super::params::go_bool;
 use super::service;
 use crate::tag_match::tag_alternatives;
 use common_model::ids::{SpanId, TraceId};
@@ -19,6 +18,7 @@ use common_plan::query::{
     Column, CompareOp, EventField, LinkField, Predicate, SpanExpr, SpanField, SpanFilter, TextMatch,
 };
 use vtselect_go_formats::duration;
+use vtselect_go_formats::go_bool;
 
 /// Supported operators. Jaeger also has `some`, which applies several conditions to the same event or link.
 pub(crate) const OPERATORS: [&str; 13] = [

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::Range;
 use vtselect_go_formats::duration;
+use vtselect_go_formats::go_bool;
 use vtselect_runner::http::UrlParams;
 
 fn parse_error(name: &str, reason: impl Display) -> JaegerApiError {
@@ -74,15 +75,6 @@ pub(crate) fn required_fraction(params: &UrlParams, name: &str) -> Result<f64, J
     let number = text.trim().parse::<f64>().ok();
     let fraction = number.filter(|number| (0.0..=1.0).contains(number));
     fraction.ok_or_else(|| parse_error(name, format_args!("expected a number from 0 to 1, got {text:?}")))
-}
-
-/// Parses the strings that Go's `strconv.ParseBool` accepts.
-pub(crate) fn go_bool(text: &str) -> Option<bool> {
-    match text {
-        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
-        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
-        _ => None,
-    }
 }
 
 /// Parses a JSON object with string values.

@@ -61,7 +61,7 @@ fn error_filter(value: &str) -> Option<SpanFilter> {
     let is_error = SpanFilter::Or(is_error);
     match value {
         "unset" => Some(field_equals(SpanField::StatusCode, StatusCode::UNSET.0)),
-        _ => super::params::go_bool(value).map(|error| if error { is_error } else { !is_error }),
+        _ => vtselect_go_formats::go_bool(value).map(|error| if error { is_error } else { !is_error }),
     }
 }
 

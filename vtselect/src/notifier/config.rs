@@ -2,6 +2,7 @@
 
 use super::alert::{ALERT_NAME_LABEL, AlertBuilder, AlertLabels, SUSPECT_LABEL, TENANT_LABEL};
 use super::headers::NotifierHeaderError;
+use crate::config::flag_defaults;
 use crate::http_client::{HttpUrlError, parse_http_url};
 use clap::Args;
 use common_base::config::{ListenAddr, Period};
@@ -126,21 +127,8 @@ pub(crate) enum NotifierConfigError {
 }
 
 impl Default for NotifierConfig {
-    /// Matches the default of each flag.
     fn default() -> Self {
-        Self {
-            notifier_url: Vec::new(),
-            notifier_interval: Period::from_secs(30),
-            notifier_external_url: None,
-            notifier_tenants: vec![TenantPattern::All],
-            notifier_labels: Vec::new(),
-            notifier_critical_percent: 5.0,
-            notifier_non_production: DEFAULT_NON_PRODUCTION.to_owned(),
-            notifier_all_findings: false,
-            notifier_bearer_token: None,
-            notifier_bearer_token_file: None,
-            notifier_headers: None,
-        }
+        flag_defaults()
     }
 }
 

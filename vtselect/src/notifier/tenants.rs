@@ -1,10 +1,10 @@
 //! Keeps the list of the tenants to evaluate up to date.
 
 use common_model::ids::TenantId;
-use common_model::time::{TimeRange, UnixNanos};
+use common_model::time::UnixNanos;
 use common_plan::contract::QueryError;
-use common_plan::query::usage::{DiskUsageKey, UsageQuery, UsageTotals};
-use common_plan::query::{AggregateGroups, QueryPlan, QueryShape, SpanFilter};
+use common_plan::query::usage::{DiskUsageKey, UsageTotals};
+use common_plan::query::{AggregateGroups, QueryPlan};
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::TenantPattern;
 use metrics::counter;
@@ -55,12 +55,7 @@ async fn read_disk_usage(runner: &QueryRunner, allow_partial: bool) -> Result<Ag
         kind: ResultKind::Numbers,
         allow_partial: Some(allow_partial),
     };
-    let plan = QueryPlan {
-        tenant: TenantId::default(),
-        range: TimeRange::ALL,
-        filter: SpanFilter::All,
-        shape: QueryShape::Usage(UsageQuery::Disk),
-    };
+    let plan = QueryPlan::disk_usage(TenantId::default());
     runner.run(plan, request).await?.result.into_groups()
 }
 

@@ -4,6 +4,7 @@
 
 use super::genai::field_for_label;
 use super::metric::SpanMetricFamily;
+use crate::otlp_names::{otlp_kind_name, otlp_status_name};
 use common_model::span::{SERVICE_NAME, SpanKind, StatusCode};
 use common_plan::query::graph::{CallSide, ConnectionType};
 use common_plan::query::{AttrLevel, Column, GroupKeyValue, SpanField};
@@ -305,8 +306,8 @@ impl LabelValueFormat {
         match self {
             Self::First => strings.next().unwrap_or_default(),
             Self::Joined => strings.collect::<Vec<_>>().join("/"),
-            Self::Kind => kind_label(SpanKind(number)),
-            Self::Status => status_label(StatusCode(number)).to_owned(),
+            Self::Kind => otlp_kind_name(SpanKind(number)).to_owned(),
+            Self::Status => otlp_status_name(StatusCode(number)).to_owned(),
             Self::ShortStatus => match StatusCode(number) {
                 StatusCode::OK => "OK".to_owned(),
                 StatusCode::ERROR => "ERROR".to_owned(),
@@ -328,21 +329,6 @@ pub(super) fn key_to_string(value: GroupKeyValue<'_>) -> String {
     match value {
         GroupKeyValue::Missing | GroupKeyValue::Text("") => String::new(),
         value => value.text().into_owned(),
-    }
-}
-
-pub(super) fn kind_label(kind: SpanKind) -> String {
-    match kind.name() {
-        "" => "SPAN_KIND_UNSPECIFIED".to_owned(),
-        name => format!("SPAN_KIND_{}", name.to_ascii_uppercase()),
-    }
-}
-
-pub(super) fn status_label(status: StatusCode) -> &'static str {
-    match status {
-        StatusCode::OK => "STATUS_CODE_OK",
-        StatusCode::ERROR => "STATUS_CODE_ERROR",
-        _ => "STATUS_CODE_UNSET",
     }
 }
 

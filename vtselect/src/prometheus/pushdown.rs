@@ -1,6 +1,7 @@
 //! Pushes label matchers down as span filters, so that storage reads as few spans as possible.
 
-use super::label::{LabelSource, LabelValueFormat, kind_label, status_label};
+use super::label::{LabelSource, LabelValueFormat};
+use crate::otlp_names::{otlp_kind_name, otlp_status_name};
 use common_model::span::{SpanKind, StatusCode};
 use common_plan::query::regexp::FilterRegexp;
 use common_plan::query::text_filter::TextFilter;
@@ -15,13 +16,13 @@ pub(super) fn matcher_to_filter(matcher: &Matcher, source: &LabelSource) -> Span
     match (format, columns.as_slice()) {
         (LabelValueFormat::Kind, [column]) => {
             let kinds = (SpanKind::UNSPECIFIED.0..=SpanKind::CONSUMER.0).map(SpanKind);
-            enum_filter(column, kinds.map(|kind| (kind.0, kind_label(kind))), matcher)
+            enum_filter(column, kinds.map(|kind| (kind.0, otlp_kind_name(kind).into())), matcher)
         }
         (LabelValueFormat::Status, [column]) => {
             let statuses = [StatusCode::UNSET, StatusCode::OK, StatusCode::ERROR].into_iter();
             enum_filter(
                 column,
-                statuses.map(|status| (status.0, status_label(status).into())),
+                statuses.map(|status| (status.0, otlp_status_name(status).into())),
                 matcher,
             )
         }

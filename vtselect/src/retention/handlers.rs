@@ -10,10 +10,8 @@ use common_cluster::{DownsamplingRequest, RetentionRules};
 use common_model::date::Date;
 use common_model::erasure::sha256;
 use common_model::ids::TenantId;
-use common_model::time::TimeRange;
 use common_plan::contract::WriteError;
-use common_plan::query::usage::UsageQuery;
-use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
+use common_plan::query::QueryPlan;
 use common_server::access::{Permission, Principal};
 use common_server::api::retention_rules::{
     ALL_DAYS, DisableDownsamplingBody, DownsamplingResponse, PartitionActionBody, RetentionOverviewResponse,
@@ -279,12 +277,7 @@ impl RetentionApi {
             kind: ResultKind::Numbers,
             allow_partial: Some(allow_partial),
         };
-        let plan = QueryPlan {
-            tenant: TenantId::default(),
-            range: TimeRange::ALL,
-            filter: SpanFilter::All,
-            shape: QueryShape::Usage(UsageQuery::Disk),
-        };
+        let plan = QueryPlan::disk_usage(TenantId::default());
         let groups = self.runner.run(plan, request).await?.result.into_groups()?;
         Ok(PartitionInventory::from_groups(&groups))
     }

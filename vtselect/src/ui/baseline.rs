@@ -15,7 +15,7 @@ use vtselect_findings::trace::{AnalyzedTrace, QueueCounterpart, QueueWait, Trace
 /// `GET /select/ui/unusual?trace_id=…`: the spans that are to blame, and all queue waits.
 pub(super) async fn trace_anomalies(State(api): State<Arc<UiApi>>, request: UiRequest) -> Result<Response, UiApiError> {
     let ids: Vec<TraceId> = request.ids("trace_id", 1)?;
-    let session = request.begin_session(&api).await?;
+    let session = request.begin_session(&api.runner).await?;
     session.open_traces(&ids);
     let reader = request.reader(&session);
     let trace = reader.detailed_trace(ids.first().copied().unwrap_or_default()).await?;
@@ -53,7 +53,7 @@ pub(super) async fn duration_rank(State(api): State<Arc<UiApi>>, request: UiRequ
     let name = text("name");
     let duration = nanos("duration")?;
     let before = UnixNanos(nanos("before")?);
-    let session = request.begin_session(&api).await?;
+    let session = request.begin_session(&api.runner).await?;
     let reader = request.reader(&session);
     let mut operation = None;
     if request.params.get("span_id").is_some() {

@@ -22,7 +22,7 @@ pub(super) async fn compare(State(api): State<Arc<UiApi>>, request: UiRequest) -
         Some("usual") => None,
         _ => request.ids::<TraceId>("b", 1)?.pop(),
     };
-    let session = request.begin_session(&api).await?;
+    let session = request.begin_session(&api.runner).await?;
     session.open_traces(&[subject, other.unwrap_or(subject)]);
     let outcome = request.reader(&session).compare(subject, other).await?;
     if matches!(outcome, ComparisonOutcome::NotStored(_)) {

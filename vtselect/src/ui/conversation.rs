@@ -35,7 +35,7 @@ pub(super) async fn conversation(State(api): State<Arc<UiApi>>, request: UiReque
             return Err(UiApiError::bad_request(message));
         }
     };
-    let session = request.begin_session(&api).await?;
+    let session = request.begin_session(&api.runner).await?;
     let reader = request.reader(&session);
     let transcript = match id {
         Some(id) => reader.conversation(id, UnixNanos(until)).await?,
@@ -53,7 +53,7 @@ pub(super) async fn message(State(api): State<Arc<UiApi>>, request: UiRequest) -
     let trace = request.ids::<TraceId>("trace_id", 1)?.pop().unwrap_or_default();
     let span = request.ids::<SpanId>("span_id", 1)?.pop().unwrap_or_default();
     let hash = request.ids::<String>("hash", 1)?.pop().unwrap_or_default();
-    let session = request.begin_session(&api).await?;
+    let session = request.begin_session(&api.runner).await?;
     session.open_traces(&[trace]);
     let text = request.reader(&session).full_text(trace, span, &hash).await?;
     session.mark_completed();

@@ -59,7 +59,7 @@ pub(super) async fn outline(State(api): State<Arc<UiApi>>, request: UiRequest) -
         .take(MAX_ATTRIBUTES)
         .flat_map(attribute_columns);
     let attributes = attributes.collect();
-    let session = request.begin_session(&api).await?;
+    let session = request.begin_session(&api.runner).await?;
     session.open_traces(&ids);
     let reader = request.reader(&session);
     let mut outlines = reader.outlines(&ids, attributes).await?;
@@ -234,7 +234,7 @@ pub(super) async fn explain(
     body: Body,
 ) -> Result<Response, UiApiError> {
     let body = read_body(body, MAX_BODY_BYTES, "outline").await?;
-    let session = request.begin_session(&api).await?;
+    let session = request.begin_session(&api.runner).await?;
     let memory = body.len().saturating_mul(MEMORY_PER_BYTE);
     session.context().reserve(memory, "explaining a file")?;
     let response = render_json(&session, move |out| {
@@ -316,7 +316,7 @@ fn write_spans(out: &mut Vec<u8>, outline: &TraceOutline) {
         json::hex(out, &span.id.0);
         out.extend_from_slice(b"\",");
     }
-    close_list(out);
+    json::close_list(out);
     let spans = || outline.spans.iter();
     write_numbers(out, "parent", spans().map(|span| span.parent.to_code()));
     write_numbers(out, "start", spans().map(|span| span.start));
@@ -414,13 +414,5 @@ fn write_numbers(out: &mut Vec<u8>, name: &str, numbers: impl Iterator<Item = i6
         json::signed(out, number);
         out.push(b',');
     }
-    close_list(out);
-}
-
-/// Closes a list whose items each end with a comma.
-fn close_list(out: &mut Vec<u8>) {
-    if out.last() == Some(&b',') {
-        out.pop();
-    }
-    out.push(b']');
+    json::close_list(out);
 }

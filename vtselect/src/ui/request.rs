@@ -2,34 +2,23 @@
 
 use super::UiApi;
 use super::error::UiApiError;
-use axum::extract::FromRequestParts;
+use crate::api_call::PlainApiCall;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::request::Parts;
 use axum::response::{IntoResponse as _, Response};
-use common_model::ids::{TenantId, TraceId};
+use common_model::ids::TraceId;
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::{
     Column, Predicate, QueryPlan, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField,
     SpanFilter, TextMatch,
 };
-use common_server::running_queries::QueryCaller;
-use common_server::tenancy::tenant_from_headers;
 use std::str::FromStr;
 use std::sync::Arc;
 use vtselect_findings::trace::TraceReader;
-use vtselect_runner::http::{JSON_CONTENT_TYPE, ResponseWriter, UrlParams, mark_partial};
+use vtselect_runner::http::{JSON_CONTENT_TYPE, ResponseWriter, mark_partial};
 use vtselect_runner::query::{QueryRequest, QuerySession, ResultKind};
 
-/// The parameters and tenant of a request.
-#[derive(Debug)]
-pub(super) struct UiRequest {
-    pub(super) params: UrlParams,
-    pub(super) tenant: TenantId,
-    caller: QueryCaller,
-    /// Path and query string
-    uri: String,
-}
+pub(super) type UiRequest = PlainApiCall;
 
 impl UiRequest {
     /// Returns the distinct ids of a repeatable parameter. There must be at least one, and at most `max_count`.
@@ -57,20 +46,6 @@ impl UiRequest {
         }
     }
 
-    fn query_request(&self) -> Result<QueryRequest, UiApiError> {
-        Ok(QueryRequest::new(
-            &self.caller,
-            &self.uri,
-            ResultKind::Traces,
-            &self.params,
-        )?)
-    }
-
-    pub(super) async fn begin_session(&self, api: &UiApi) -> Result<QuerySession, UiApiError> {
-        let session = api.runner.begin(self.tenant, None, self.query_request()?).await?;
-        Ok(session.truncating())
-    }
-
     pub(super) fn reader<'a>(&self, session: &'a QuerySession) -> TraceReader<'a> {
         TraceReader {
             session,
@@ -82,7 +57,7 @@ impl UiRequest {
     pub(super) async fn begin_strict_session(&self, api: &UiApi) -> Result<QuerySession, UiApiError> {
         let request = QueryRequest {
             allow_partial: Some(false),
-            ..self.query_request()?
+            ..self.query_request(ResultKind::Traces)?
         };
         Ok(api.runner.begin(self.tenant, None, request).await?)
     }
@@ -107,7 +82,7 @@ impl UiRequest {
                 limit: None,
             }),
         };
-        let session = self.begin_session(api).await?;
+        let session = self.begin_session(&api.runner).await?;
         session.open_traces(traces);
         let parts = session.execute(plan).await?.into_rows()?;
         render_json(&session, move |out| write(out, parts)).await
@@ -136,17 +111,4 @@ pub(super) async fn render_json(
 /// Builds a small JSON response with status 200.
 pub(super) fn json_response(body: Vec<u8>, partial: bool) -> Response {
     mark_partial(([(CONTENT_TYPE, "application/json")], body).into_response(), partial)
-}
-
-impl<S: Send + Sync> FromRequestParts<S> for UiRequest {
-    type Rejection = UiApiError;
-
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, UiApiError> {
-        Ok(Self {
-            params: UrlParams::parse(parts.uri.query()),
-            tenant: tenant_from_headers(&parts.headers).map_err(|error| UiApiError::bad_request(error.to_string()))?,
-            caller: QueryCaller::from_extensions(&parts.extensions),
-            uri: parts.uri.to_string(),
-        })
-    }
 }

@@ -115,10 +115,7 @@ pub(super) async fn dependencies(
         .runner
         .run_extrapolated(plan, call.query_request(ResultKind::Numbers)?)
         .await?;
-    let links = match &output.result {
-        QueryResult::Groups { groups, .. } => dependency_links(groups),
-        _ => Vec::new(),
-    };
+    let links = dependency_links(&output.result.into_groups()?);
     respond_with_list(&api, &call, &links, output.caveats.is_partial())
 }
 
@@ -171,7 +168,7 @@ async fn respond_with_traces(
     plan: QueryPlan,
     single_id: Option<TraceId>,
 ) -> Result<Response, ZipkinApiError> {
-    let session = call.begin_session(api).await?;
+    let session = call.begin_session(&api.runner).await?;
     session.open_traces_of(&plan);
     let mut found = session.execute_and_explain(plan).await?.into_traces()?;
     if found.is_empty() {

@@ -78,6 +78,11 @@ impl ComputedColumn {
         Self::new(format!("{EACH_EVENT_PREFIX}{name}"), expr)
     }
 
+    /// Creates a column whose name selects its evaluation, so that it needs no expression.
+    pub(super) fn built_in(name: &str) -> Self {
+        Self::new(name, SpanExpr::Any(Vec::new()))
+    }
+
     /// Creates a named column. Use [`Self::check`] to validate the expression.
     pub fn new(name: impl Into<Arc<str>>, expr: SpanExpr) -> Self {
         let name = name.into();

@@ -153,14 +153,18 @@ impl SpanExpr {
 
     /// True if the expression needs more than the span's own columns.
     pub fn needs_trace(&self) -> bool {
+        matches!(self, Self::Parent(_) | Self::Trace(_) | Self::Related(..)) || self.any_operand(Self::needs_trace)
+    }
+
+    /// True if `test` accepts one of the direct operands that are evaluated on the same span.
+    pub(super) fn any_operand(&self, test: fn(&Self) -> bool) -> bool {
         match self {
-            Self::Value(_) | Self::Column(_) => false,
-            Self::First(parts) | Self::Any(parts) => parts.iter().any(Self::needs_trace),
-            Self::Arithmetic(_, sides) => sides.0.needs_trace() || sides.1.needs_trace(),
-            Self::Holds(filter) => filter.needs_trace(),
-            Self::Parent(_) | Self::Trace(_) | Self::Related(..) => true,
-            Self::When(args) => args.0.needs_trace() || args.1.needs_trace(),
-            Self::ByText(args) => args.0.needs_trace() || args.1.iter().any(|(_, case)| case.needs_trace()),
+            Self::Value(_) | Self::Column(_) | Self::Parent(_) | Self::Trace(_) | Self::Related(..) => false,
+            Self::First(parts) | Self::Any(parts) => parts.iter().any(test),
+            Self::Arithmetic(_, sides) => test(&sides.0) || test(&sides.1),
+            Self::Holds(filter) => filter.any_expr(test),
+            Self::When(args) => args.0.any_expr(test) || test(&args.1),
+            Self::ByText(args) => test(&args.0) || args.1.iter().any(|(_, case)| test(case)),
         }
     }
 
@@ -212,21 +216,13 @@ impl<F> SpanExpr<F> {
     /// # Errors
     /// Returns the first error from `convert`.
     pub fn try_map<G, E>(&self, convert: &mut dyn FnMut(&F) -> Result<G, E>) -> Result<SpanExpr<G>, E> {
+        let mut map_all =
+            |parts: &[Self]| -> Result<Vec<_>, E> { parts.iter().map(|part| part.try_map(convert)).collect() };
         Ok(match self {
             Self::Value(value) => SpanExpr::Value(value.clone()),
             Self::Column(column) => SpanExpr::Column(column.clone()),
-            Self::First(parts) => SpanExpr::First(
-                parts
-                    .iter()
-                    .map(|part| part.try_map(convert))
-                    .collect::<Result<_, _>>()?,
-            ),
-            Self::Any(parts) => SpanExpr::Any(
-                parts
-                    .iter()
-                    .map(|part| part.try_map(convert))
-                    .collect::<Result<_, _>>()?,
-            ),
+            Self::First(parts) => SpanExpr::First(map_all(parts)?),
+            Self::Any(parts) => SpanExpr::Any(map_all(parts)?),
             Self::Arithmetic(op, sides) => {
                 SpanExpr::Arithmetic(*op, Box::new((sides.0.try_map(convert)?, sides.1.try_map(convert)?)))
             }

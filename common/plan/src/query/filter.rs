@@ -114,12 +114,17 @@ impl SpanFilter {
 
     /// True if the filter needs more than the span's own columns. It is then only allowed in trace-level conditions.
     pub fn needs_trace(&self) -> bool {
+        self.any_expr(SpanExpr::needs_trace)
+    }
+
+    /// True if `test` accepts one of the outermost expressions in the filter.
+    pub(super) fn any_expr(&self, test: fn(&SpanExpr) -> bool) -> bool {
         match self {
             Self::All | Self::None | Self::Test(..) => false,
-            Self::And(filters) | Self::Or(filters) => filters.iter().any(Self::needs_trace),
-            Self::Not(filter) => filter.needs_trace(),
-            Self::Value(test) => test.0.needs_trace(),
-            Self::Compare(sides) => sides.0.needs_trace() || sides.2.needs_trace(),
+            Self::And(filters) | Self::Or(filters) => filters.iter().any(|filter| filter.any_expr(test)),
+            Self::Not(filter) => filter.any_expr(test),
+            Self::Value(value) => test(&value.0),
+            Self::Compare(sides) => test(&sides.0) || test(&sides.2),
         }
     }
 

@@ -107,13 +107,17 @@ pub struct QueryPlan {
 }
 
 impl QueryPlan {
-    pub fn traces_by_id(tenant: TenantId, ids: Vec<TraceId>) -> Self {
+    fn unfiltered(tenant: TenantId, shape: QueryShape) -> Self {
         Self {
             tenant,
             range: TimeRange::ALL,
             filter: SpanFilter::All,
-            shape: QueryShape::TracesById(ids),
+            shape,
         }
+    }
+
+    pub fn traces_by_id(tenant: TenantId, ids: Vec<TraceId>) -> Self {
+        Self::unfiltered(tenant, QueryShape::TracesById(ids))
     }
 
     /// Validates the plan.
@@ -175,12 +179,11 @@ impl QueryPlan {
         hidden
     }
 
+    pub fn disk_usage(tenant: TenantId) -> Self {
+        Self::unfiltered(tenant, QueryShape::Usage(super::usage::UsageQuery::Disk))
+    }
+
     pub fn catalog(tenant: TenantId, query: CatalogQuery) -> Self {
-        Self {
-            tenant,
-            range: TimeRange::ALL,
-            filter: SpanFilter::All,
-            shape: QueryShape::Catalog(query),
-        }
+        Self::unfiltered(tenant, QueryShape::Catalog(query))
     }
 }

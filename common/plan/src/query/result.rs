@@ -169,35 +169,40 @@ impl QueryResult {
         }
     }
 
+    /// Returns `None` for the results that have no scan statistics.
+    pub fn stats_mut(&mut self) -> Option<&mut ScanStats> {
+        match self {
+            Self::Traces { stats, .. }
+            | Self::Rows { stats, .. }
+            | Self::Groups { stats, .. }
+            | Self::Columns { stats, .. }
+            | Self::Summaries { stats, .. } => Some(stats),
+            Self::Services(_) | Self::Operations(_) | Self::AttributeNames(_) => None,
+            Self::Inventory(_) | Self::TraceIds(_) | Self::Reserved(_) => None,
+        }
+    }
+
     /// Merges another partial result of the same query into this one.
-    pub fn merge(&mut self, part: Self) {
+    pub fn merge(&mut self, mut part: Self) {
+        if let (Some(stats), Some(more)) = (self.stats_mut(), part.stats_mut()) {
+            stats.add(more);
+        }
         match (self, part) {
-            (Self::Traces { found, stats }, Self::Traces { found: more, stats: s }) => {
-                found.extend(more);
-                stats.add(&s);
-            }
+            (Self::Traces { found, .. }, Self::Traces { found: more, .. }) => found.extend(more),
             (Self::Services(all), Self::Services(more)) => all.extend(more),
             (Self::Operations(all), Self::Operations(more)) => all.extend(more),
             (Self::AttributeNames(all), Self::AttributeNames(more)) => all.extend(more),
-            (Self::Rows { parts, stats }, Self::Rows { parts: more, stats: s }) => {
-                parts.extend(more);
-                stats.add(&s);
-            }
-            (Self::Groups { groups, stats }, Self::Groups { groups: more, stats: s }) => {
+            (Self::Rows { parts, .. }, Self::Rows { parts: more, .. }) => parts.extend(more),
+            (Self::Groups { groups, .. }, Self::Groups { groups: more, .. }) => {
                 let merged = groups.merge(more);
                 debug_assert!(merged.is_ok(), "parts of one answer have the same functions");
-                stats.add(&s);
             }
-            (Self::Columns { spans, stats }, Self::Columns { spans: more, stats: s }) => {
+            (Self::Columns { spans, .. }, Self::Columns { spans: more, .. }) => {
                 for (column, count) in more {
                     *spans.entry(column).or_default() += count;
                 }
-                stats.add(&s);
             }
-            (Self::Summaries { found, stats }, Self::Summaries { found: more, stats: s }) => {
-                found.extend(more);
-                stats.add(&s);
-            }
+            (Self::Summaries { found, .. }, Self::Summaries { found: more, .. }) => found.extend(more),
             (Self::Inventory(all), Self::Inventory(more)) => all.merge(&more),
             (Self::TraceIds(all), Self::TraceIds(more)) => all.extend(more),
             _ => debug_assert!(false, "parts of one answer have one shape"),

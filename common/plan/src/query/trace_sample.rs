@@ -20,8 +20,7 @@ pub fn filter(ranges: u32) -> SpanFilter {
     if ranges >= HASH_RANGES {
         return SpanFilter::All;
     }
-    // The name selects the evaluation, so the column needs no expression.
-    let column = ComputedColumn::new(COLUMN_NAME, SpanExpr::Any(Vec::new()));
+    let column = ComputedColumn::built_in(COLUMN_NAME);
     let max = i128::from(ranges) - 1;
     SpanFilter::Test(Column::Computed(column), Predicate::Int { min: 0, max })
 }

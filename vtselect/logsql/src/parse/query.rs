@@ -9,6 +9,7 @@ use super::typos;
 use super::unknown_fields::KnownRowFields;
 use crate::ast::{LogsqlFilter, LogsqlQuery, LogsqlQueryOptions, Pipe, ValueSubquery};
 use crate::value::{parse_duration, parse_uint};
+use vtselect_go_formats::go_bool;
 
 /// Upper bound of the `concurrency` option. Larger values are clamped.
 const MAX_CONCURRENCY: u64 = 1_024;
@@ -143,10 +144,10 @@ fn option(c: &mut LogsqlCursor<'_>, (options, filter_tokens): &mut (LogsqlQueryO
         }
         "parallel_readers" => options.parallel_readers = parse_uint(&value).ok_or_else(|| invalid_value("a number"))?,
         "ignore_global_time_filter" => {
-            options.ignore_global_time_filter = Some(boolean(&value).ok_or_else(|| invalid_value("true or false"))?)
+            options.ignore_global_time_filter = Some(go_bool(&value).ok_or_else(|| invalid_value("true or false"))?)
         }
         "allow_partial_response" => {
-            options.allow_partial_response = Some(boolean(&value).ok_or_else(|| invalid_value("true or false"))?)
+            options.allow_partial_response = Some(go_bool(&value).ok_or_else(|| invalid_value("true or false"))?)
         }
         "time_offset" => {
             let offset = parse_duration(&value).ok_or_else(|| invalid_value("a duration"))?;
@@ -170,12 +171,4 @@ fn global_filter(c: &mut LogsqlCursor<'_>) -> Result<LogsqlFilter> {
 fn option_word(c: &mut LogsqlCursor<'_>, what: &str) -> Result<String> {
     let end: Vec<&str> = VALUE_END.iter().copied().chain(["="]).collect();
     c.compound(what, &end)
-}
-
-fn boolean(s: &str) -> Option<bool> {
-    match s {
-        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
-        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
-        _ => None,
-    }
 }

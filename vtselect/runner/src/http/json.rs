@@ -159,6 +159,14 @@ impl PrettyPrinter {
     }
 }
 
+/// Closes an array in which every item was written with a trailing comma.
+pub fn close_list(out: &mut Vec<u8>) {
+    if out.last() == Some(&b',') {
+        out.pop();
+    }
+    out.push(b']');
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -93,15 +93,8 @@ impl Drop for QuerySession {
 
 /// Clears the scan statistics of a result if they must be hidden.
 fn redact_scan_stats(mut result: QueryResult, hides_scan_stats: bool) -> QueryResult {
-    match &mut result {
-        _ if !hides_scan_stats => {}
-        QueryResult::Traces { stats, .. }
-        | QueryResult::Rows { stats, .. }
-        | QueryResult::Groups { stats, .. }
-        | QueryResult::Columns { stats, .. }
-        | QueryResult::Summaries { stats, .. } => *stats = ScanStats::default(),
-        QueryResult::Services(_) | QueryResult::Operations(_) | QueryResult::AttributeNames(_) => {}
-        QueryResult::Inventory(_) | QueryResult::TraceIds(_) | QueryResult::Reserved(_) => {}
+    if hides_scan_stats && let Some(stats) = result.stats_mut() {
+        *stats = ScanStats::default();
     }
     result
 }

@@ -3,22 +3,15 @@
 use super::JaegerGrpcService;
 use super::message::api_v3::capabilities_server::Capabilities;
 use super::message::api_v3::query_service_server::QueryService;
-use super::message::api_v3::{
-    FindTraceSummariesResponse, FindTracesRequest, GetServicesRequest, GetTraceRequest, TraceQueryParameters,
-    TraceSummary,
-};
+use super::message::api_v3::{FindTracesRequest, GetServicesRequest, GetTraceRequest, TraceQueryParameters};
 use super::message::storage::{
-    GetCapabilitiesRequest, GetCapabilitiesResponse, GetDependenciesRequest, GetDependenciesResponse,
-    GetOperationsRequest, GetOperationsResponse, GetServicesResponse, TracesData,
+    FindTraceSummariesResponse, GetCapabilitiesRequest, GetCapabilitiesResponse, GetDependenciesRequest,
+    GetDependenciesResponse, GetOperationsRequest, GetOperationsResponse, GetServicesResponse, TracesData,
 };
-use super::shared::{
-    self, GrpcResponseStream, GrpcResult, JaegerGrpcSearch, root_service_and_operation, saturating_i32, search_shape,
-    service_summaries, summaries_shape,
-};
+use super::shared::{self, GrpcResponseStream, GrpcResult, JaegerGrpcSearch, search_shape, summaries_shape};
 use crate::jaeger::handlers::JaegerApiCall;
 use crate::jaeger::ids::parse_trace_id;
 use common_macros::boxed_async;
-use common_plan::query::traces::TraceSummary as StoredTraceSummary;
 use common_plan::query::{QueryPlan, QueryShape};
 use tonic::{Request, Response, Status};
 
@@ -58,25 +51,9 @@ impl QueryService for JaegerGrpcService {
         let call = JaegerApiCall::from_grpc(&request, "FindTraceSummaries");
         let query = request.into_inner().query.unwrap_or_default();
         let found = shared::fetch_summaries(&self.0, &call, self.api_v3_plan(&call, &query, summaries_shape)?).await?;
-        let summary = |summary: &StoredTraceSummary| {
-            let (root_service_name, root_operation_name) = root_service_and_operation(summary);
-            let counts = summary.counts();
-            TraceSummary {
-                trace_id: summary.trace_id.to_string(),
-                root_service_name,
-                root_operation_name,
-                min_start_time_unix_nano: summary.start.0,
-                max_end_time_unix_nano: summary.end.0,
-                span_count: saturating_i32(counts.spans),
-                error_span_count: saturating_i32(counts.errors),
-                orphan_span_count: saturating_i32(summary.orphans),
-                services: service_summaries(summary),
-            }
-        };
-        let write = |found: &[StoredTraceSummary]| FindTraceSummariesResponse {
-            summaries: found.iter().map(summary).collect(),
-        };
-        Ok(Response::new(shared::stream_items(&found, write)))
+        Ok(Response::new(shared::stream_summaries(&found, |id| {
+            id.to_string().into_bytes()
+        })))
     }
 
     async fn get_services(&self, request: Request<GetServicesRequest>) -> GrpcResult<GetServicesResponse> {

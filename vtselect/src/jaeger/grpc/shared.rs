@@ -2,8 +2,9 @@
 
 use super::message::expression::Call as FilterExpression;
 use super::message::storage::{
-    Dependency, FilterCapabilities, GetCapabilitiesResponse, GetDependenciesRequest, GetDependenciesResponse,
-    GetOperationsRequest, Operation, SearchCapabilities, ServiceSummary, Time, TracesData,
+    Dependency, FilterCapabilities, FindTraceSummariesResponse, GetCapabilitiesResponse, GetDependenciesRequest,
+    GetDependenciesResponse, GetOperationsRequest, Operation, SearchCapabilities, ServiceSummary, Time,
+    TraceSummary as TraceSummaryMessage, TracesData,
 };
 use crate::jaeger::envelope::JaegerApiError;
 use crate::jaeger::expression::{LEVELS, OPERATORS};
@@ -17,7 +18,7 @@ use common_model::span::{Span, SpanKind, Trace};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::traces::{SpanCounts, SummariesQuery, TraceSummary};
-use common_plan::query::{QueryPlan, QueryResult, QueryShape, TraceOrder};
+use common_plan::query::{QueryPlan, QueryShape, TraceOrder};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use prost::Message as _;
@@ -214,15 +215,21 @@ async fn adjusted(
     }
 }
 
-/// Streams `items` in as many messages as needed. The stream is empty if there are no items.
-pub(super) fn stream_items<I, T: prost::Message + 'static>(
-    items: &[I],
-    write: impl Fn(&[I]) -> T,
-) -> GrpcResponseStream<T> {
-    let write = |items: &[I], max_bytes: usize| Some(write(items)).filter(|message| message.encoded_len() <= max_bytes);
+/// Streams summaries in as many messages as needed. The stream is empty if there are none.
+pub(super) fn stream_summaries(
+    found: &[TraceSummary],
+    encode_id: fn(TraceId) -> Vec<u8>,
+) -> GrpcResponseStream<FindTraceSummariesResponse> {
+    let write = |found: &[TraceSummary], max_bytes: usize| {
+        let summaries = found
+            .iter()
+            .map(|summary| to_summary_message(summary, encode_id))
+            .collect();
+        Some(FindTraceSummariesResponse { summaries }).filter(|message| message.encoded_len() <= max_bytes)
+    };
     let mut out = Vec::new();
-    if !items.is_empty() {
-        out.extend(split_into_messages(items, write));
+    if !found.is_empty() {
+        out.extend(split_into_messages(found, write));
     }
     stream::iter(out.into_iter().map(Ok)).boxed()
 }
@@ -325,17 +332,15 @@ pub(super) async fn fetch_summaries(
     plan: QueryPlan,
 ) -> Result<Vec<TraceSummary>, Status> {
     let output = call.run_query(api, plan).await?;
-    match output.result {
-        QueryResult::Summaries { found, .. } if !found.is_empty() => Ok(found),
-        _ => {
-            output.caveats.check_not_found().map_err(JaegerApiError::from)?;
-            Ok(Vec::new())
-        }
+    let found = output.result.into_summaries().map_err(JaegerApiError::from)?;
+    if found.is_empty() {
+        output.caveats.check_not_found().map_err(JaegerApiError::from)?;
     }
+    Ok(found)
 }
 
 /// Returns the span counts of a summary by service display name.
-pub(super) fn service_summaries(summary: &TraceSummary) -> Vec<ServiceSummary> {
+fn service_summaries(summary: &TraceSummary) -> Vec<ServiceSummary> {
     let mut services: BTreeMap<String, SpanCounts> = BTreeMap::new();
     for (name, counts) in &summary.services {
         let totals = services.entry(display_name(&**name).into_owned()).or_default();
@@ -350,14 +355,25 @@ pub(super) fn service_summaries(summary: &TraceSummary) -> Vec<ServiceSummary> {
     services.into_iter().map(service).collect()
 }
 
-/// Returns the service and operation name of the root span.
-pub(super) fn root_service_and_operation(summary: &TraceSummary) -> (String, String) {
+fn to_summary_message(summary: &TraceSummary, encode_id: fn(TraceId) -> Vec<u8>) -> TraceSummaryMessage {
     let root = summary.root.as_ref();
-    root.map(|root| (display_name(&*root.service).into_owned(), root.name.to_string()))
-        .unwrap_or_default()
+    let names = root.map(|root| (display_name(&*root.service).into_owned(), root.name.to_string()));
+    let (root_service_name, root_operation_name) = names.unwrap_or_default();
+    let counts = summary.counts();
+    TraceSummaryMessage {
+        trace_id: encode_id(summary.trace_id),
+        root_service_name,
+        root_operation_name,
+        min_start_time_unix_nano: summary.start.0,
+        max_end_time_unix_nano: summary.end.0,
+        span_count: saturating_i32(counts.spans),
+        error_span_count: saturating_i32(counts.errors),
+        orphan_span_count: saturating_i32(summary.orphans),
+        services: service_summaries(summary),
+    }
 }
 
-pub(super) fn saturating_i32(spans: u64) -> i32 {
+fn saturating_i32(spans: u64) -> i32 {
     i32::try_from(spans).unwrap_or(i32::MAX)
 }
 

@@ -9,16 +9,12 @@ use super::message::storage::{
     FindTraceIDsResponse, FindTraceSummariesResponse, FindTracesRequest, FoundTraceId, GetCapabilitiesRequest,
     GetCapabilitiesResponse, GetDependenciesRequest, GetDependenciesResponse, GetOperationsRequest,
     GetOperationsResponse, GetServicesRequest, GetServicesResponse, GetTracesRequest, KeyValue, Time,
-    TraceQueryParameters, TraceSummary, TracesData,
+    TraceQueryParameters, TracesData,
 };
-use super::shared::{
-    self, GrpcResponseStream, GrpcResult, JaegerGrpcSearch, root_service_and_operation, saturating_i32, search_shape,
-    service_summaries, summaries_shape,
-};
+use super::shared::{self, GrpcResponseStream, GrpcResult, JaegerGrpcSearch, search_shape, summaries_shape};
 use crate::jaeger::handlers::JaegerApiCall;
 use common_macros::boxed_async;
 use common_model::otlp::decode::any_value;
-use common_plan::query::traces::TraceSummary as StoredTraceSummary;
 use common_plan::query::{QueryPlan, QueryShape};
 use tonic::{Request, Response, Status};
 
@@ -81,25 +77,7 @@ impl TraceReader for JaegerGrpcService {
         let call = JaegerApiCall::from_grpc(&request, "FindTraceSummaries");
         let plan = self.storage_plan(&call, request.into_inner(), summaries_shape)?;
         let found = shared::fetch_summaries(&self.0, &call, plan).await?;
-        let summary = |summary: &StoredTraceSummary| {
-            let (root_service_name, root_operation_name) = root_service_and_operation(summary);
-            let counts = summary.counts();
-            TraceSummary {
-                trace_id: summary.trace_id.0.to_vec(),
-                root_service_name,
-                root_operation_name,
-                min_start_time_unix_nano: summary.start.0,
-                max_end_time_unix_nano: summary.end.0,
-                span_count: saturating_i32(counts.spans),
-                error_span_count: saturating_i32(counts.errors),
-                orphan_span_count: saturating_i32(summary.orphans),
-                services: service_summaries(summary),
-            }
-        };
-        let write = |found: &[StoredTraceSummary]| FindTraceSummariesResponse {
-            summaries: found.iter().map(summary).collect(),
-        };
-        Ok(Response::new(shared::stream_items(&found, write)))
+        Ok(Response::new(shared::stream_summaries(&found, |id| id.0.to_vec())))
     }
 }
 

@@ -10,7 +10,7 @@ use axum::response::Response;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::graph::{CallFunction, CallGroup, ConnectionType, ServiceGraphQuery};
 use common_plan::query::states::State as AggregateState;
-use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape, SpanFilter};
+use common_plan::query::{AggregateGroups, QueryPlan, QueryShape, SpanFilter};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtselect_runner::http::{json, mark_partial};
@@ -75,10 +75,7 @@ pub(crate) async fn find_dependencies(
         .runner
         .run_extrapolated(plan, call.query_request(ResultKind::Numbers)?)
         .await?;
-    let edges = match &output.result {
-        QueryResult::Groups { groups, .. } => service_edges(groups),
-        _ => DependencyCallCounts::new(),
-    };
+    let edges = service_edges(&output.result.into_groups()?);
     Ok((edges, output.caveats.is_partial()))
 }
 

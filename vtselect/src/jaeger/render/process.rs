@@ -1,7 +1,6 @@
 //! Renders the `processes` of a trace: each distinct resource once, numbered in order of first use.
 
 use super::value::write_tag;
-use crate::jaeger::envelope::close_list;
 use crate::jaeger::service;
 use common_model::span::{Resource, SERVICE_NAME};
 use common_model::value::Attribute;
@@ -89,7 +88,7 @@ fn render(resource: &Resource, sorted: bool) -> Vec<u8> {
     for attribute in tags {
         write_tag(&mut out, attribute);
     }
-    close_list(&mut out);
+    json::close_list(&mut out);
     out.push(b'}');
     out
 }

@@ -2,7 +2,6 @@
 
 use super::WARNINGS;
 use super::value::{write_string_tag, write_tag};
-use crate::jaeger::envelope::close_list;
 use crate::jaeger::ids::write_trace_id;
 use common_model::ids::SpanId;
 use common_model::span::{Span, SpanEvent, SpanKind, SpanLink, StatusCode};
@@ -33,7 +32,7 @@ pub(crate) fn write(out: &mut Vec<u8>, span: &Span, trace_id: &[u8], process: u6
     for event in &span.events {
         write_log(out, event);
     }
-    close_list(out);
+    json::close_list(out);
     out.extend_from_slice(b",\"processID\":\"p");
     json::unsigned(out, process);
     out.extend_from_slice(b"\",\"warnings\":");
@@ -57,7 +56,7 @@ fn write_references(out: &mut Vec<u8>, span: &Span, trace_id: &[u8]) {
         write_trace_id(&mut linked_trace, link.trace_id);
         write_reference(out, ref_type(link), &linked_trace, link.span_id);
     }
-    close_list(out);
+    json::close_list(out);
 }
 
 /// True if `link` points to the span's parent.
@@ -111,7 +110,7 @@ fn write_tags(out: &mut Vec<u8>, span: &Span) {
     if !span.trace_state.is_empty() {
         write_string_tag(out, "w3c.tracestate", &span.trace_state);
     }
-    close_list(out);
+    json::close_list(out);
 }
 
 fn write_log(out: &mut Vec<u8>, event: &SpanEvent) {
@@ -124,7 +123,7 @@ fn write_log(out: &mut Vec<u8>, event: &SpanEvent) {
     for attribute in &event.attributes {
         write_tag(out, attribute);
     }
-    close_list(out);
+    json::close_list(out);
     out.extend_from_slice(b"},");
 }
 
@@ -156,5 +155,5 @@ fn write_warnings(out: &mut Vec<u8>, span: &Span) {
         json::string(out, &warning);
         out.push(b',');
     }
-    close_list(out);
+    json::close_list(out);
 }

@@ -4,7 +4,7 @@
 use super::page::PageRequest;
 use crate::jaeger::envelope::JaegerApiError;
 use crate::jaeger::grpc::message::expression::Call as FilterExpression;
-use crate::jaeger::params::{go_bool, string_map};
+use crate::jaeger::params::string_map;
 use crate::jaeger::search::{DEFAULT_LIMIT, JaegerSearchConditions};
 use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
@@ -13,6 +13,7 @@ use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
 use serde::Deserialize;
 use std::fmt::Display;
 use vtselect_go_formats::duration;
+use vtselect_go_formats::go_bool;
 use vtselect_runner::http::UrlParams;
 
 /// Alternative names of a parameter. The first one that is present is used.

@@ -13,9 +13,7 @@ use axum::response::Response;
 use common_plan::query::traces::{
     SpanCounts, SpanSelector, SpanSetAggregate, SpanSetScalar, SpanSetStage, SummariesQuery, TraceSummary,
 };
-use common_plan::query::{
-    Column, CompareOp, QueryPlan, QueryResult, QueryShape, SpanExpr, SpanField, SpanFilter, TraceOrder,
-};
+use common_plan::query::{Column, CompareOp, QueryPlan, QueryShape, SpanExpr, SpanField, SpanFilter, TraceOrder};
 use serde::Serialize;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -82,10 +80,7 @@ pub(super) async fn summaries(
         resume_after(&mut plan, after);
     }
     let output = call.run_query(&api, plan).await?;
-    let found = match &output.result {
-        QueryResult::Summaries { found, .. } => found.as_slice(),
-        _ => &[],
-    };
+    let found = output.result.into_summaries().map_err(JaegerApiError::from)?;
     if found.is_empty() {
         output.caveats.check_not_found().map_err(JaegerApiError::from)?;
     }

@@ -3,8 +3,8 @@
 
 use axum::extract::{Request, State};
 use common_plan::contract::{CaveatReason, QueryError};
+use common_plan::query::QueryShape;
 use common_plan::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery};
-use common_plan::query::{QueryResult, QueryShape};
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -129,10 +129,7 @@ fn query_edges(
     graph_query: ServiceGraphQuery,
 ) -> Result<Vec<ServiceEdge>, ExecError> {
     let (result, _account) = engine.execute_shape(query, QueryShape::ServiceGraph(graph_query))?;
-    Ok(match &result {
-        QueryResult::Groups { groups, .. } => ServiceEdge::all(groups),
-        _ => Vec::new(),
-    })
+    Ok(ServiceEdge::all(&result.into_groups()?))
 }
 
 impl<'e> ServiceEdgeJson<'e> {

@@ -10,8 +10,8 @@ use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
-use common_plan::query::usage::{DiskCategory, DiskUsageKey, UsageQuery, UsageTotals};
-use common_plan::query::{AggregateGroups, QueryPlan, QueryShape, SpanFilter};
+use common_plan::query::usage::{DiskCategory, DiskUsageKey, UsageTotals};
+use common_plan::query::{AggregateGroups, QueryPlan};
 use common_server::access::Principal;
 use common_server::tenancy::TENANT_HEADERS;
 use serde::Serialize;
@@ -55,12 +55,7 @@ async fn tenant_ids(State(runner): State<Arc<QueryRunner>>, request: Request) ->
     );
 
     let session = runner.begin(tenant, request.timeout, request.query_request()?).await?;
-    let plan = QueryPlan {
-        tenant,
-        range: TimeRange::ALL,
-        filter: SpanFilter::All,
-        shape: QueryShape::Usage(UsageQuery::Disk),
-    };
+    let plan = QueryPlan::disk_usage(tenant);
     let groups = session.execute(plan).await?.into_groups()?;
     if has_unknown_cold_tenants(&groups) {
         if !session.context().is_partial_allowed() {
@@ -100,6 +95,7 @@ fn has_unknown_cold_tenants(groups: &AggregateGroups) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use common_plan::query::usage::UsageQuery;
 
     #[test]
     fn only_stored_spans_make_a_tenant_exist() {

@@ -6,7 +6,7 @@ use common_plan::contract::CaveatReason;
 use common_plan::contract::PlanHints;
 use common_plan::query::traces::{SpanCounts, SummariesQuery, TraceSummary};
 use common_plan::query::{
-    Column, ColumnRows, QueryResult, QueryShape, ResultRowBatch, RowProjection, RowValues, SpanExpr, TraceOrder,
+    Column, ColumnRows, QueryShape, ResultRowBatch, RowProjection, RowValues, SpanExpr, TraceOrder,
 };
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -187,14 +187,11 @@ impl TraceListParams {
             QueryShape::Summaries(SummariesQuery::new(search_limit, self.order, 1, columns).counting_failures());
         let (result, _account) =
             engine.execute_shape_with_hints(query, shape, PlanHints::for_search(self.matches_overlap))?;
-        let found = match &result {
-            QueryResult::Summaries { found, .. } => found.as_slice(),
-            _ => &[],
-        };
+        let found = result.into_summaries()?;
         if found.is_empty() {
             engine.limits().caveats().check_empty_result()?;
         }
-        let (page, next) = self.before.page(found, self.limit, search_limit);
+        let (page, next) = self.before.page(&found, self.limit, search_limit);
         if next.is_none() && found.len() >= MAX_LISTED_TRACES {
             let message =
                 format!("the list ends after {MAX_LISTED_TRACES} traces: narrow the filter or the time range");

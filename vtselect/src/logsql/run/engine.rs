@@ -231,10 +231,7 @@ impl LogsqlEngine {
             }
             Ok(RowDemand::More)
         })?;
-        match merged {
-            QueryResult::Groups { groups, .. } => Ok((groups, account)),
-            _ => Ok((AggregateGroups::default(), account)),
-        }
+        Ok((merged.into_groups()?, account))
     }
 
     /// Runs a plan and passes each part of its result to `visit`, until there are no more or `visit` stops it.
@@ -249,8 +246,8 @@ impl LogsqlEngine {
         let mut contents = ResultContents::Empty;
         let mut parts = self.wait(self.inner.session.stream_with_hints(plan.clone(), self.hints))??;
         while let Some(part) = self.wait(parts.next())? {
-            let part = part?;
-            add_stats(&mut stats, &part);
+            let mut part = part?;
+            stats.add(&part.stats_mut().copied().unwrap_or_default());
             contents = contents.merge(ResultContents::from_result(&plan, &part));
             if visit(part)? == RowDemand::Enough {
                 break;
@@ -292,8 +289,8 @@ impl LogsqlEngine {
         let mut merged = QueryResult::empty_for(plan);
         let mut parts = self.inner.session.stream_with_hints(plan.clone(), self.hints).await?;
         while let Some(part) = parts.next().await {
-            let part = part?;
-            add_stats(&mut stats, &part);
+            let mut part = part?;
+            stats.add(&part.stats_mut().copied().unwrap_or_default());
             memory.grow(result_bytes(&part))?;
             merged.merge(part);
         }
@@ -502,17 +499,5 @@ impl PipelineInput<'_> {
             self.context,
             push,
         )
-    }
-}
-
-fn add_stats(total: &mut ScanStats, part: &QueryResult) {
-    match part {
-        QueryResult::Traces { stats, .. }
-        | QueryResult::Rows { stats, .. }
-        | QueryResult::Groups { stats, .. }
-        | QueryResult::Columns { stats, .. }
-        | QueryResult::Summaries { stats, .. } => total.add(stats),
-        QueryResult::Services(_) | QueryResult::Operations(_) | QueryResult::AttributeNames(_) => {}
-        QueryResult::Inventory(_) | QueryResult::TraceIds(_) | QueryResult::Reserved(_) => {}
     }
 }

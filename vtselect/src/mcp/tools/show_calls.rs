@@ -9,7 +9,7 @@ use crate::mcp::tool::{END, McpTool, SERVICE, START, ToolParameter, ToolParamete
 use crate::mcp::tool_call::McpToolCall;
 use common_plan::contract::QueryError;
 use common_plan::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery};
-use common_plan::query::{QueryResult, QueryShape, SpanFilter};
+use common_plan::query::{QueryShape, SpanFilter};
 use serde_json::json;
 use vtselect_findings::service_graph_neighborhood;
 use vtselect_runner::query::ResultKind;
@@ -46,10 +46,7 @@ fn run(call: &McpToolCall) -> ToolResult {
         Err(QueryError::OverBucketLimit(_)) => query_graph(ServiceGraphQuery::summary()),
         result => result,
     };
-    let mut edges = match result? {
-        QueryResult::Groups { groups, .. } => ServiceEdge::all(&groups),
-        _ => Vec::new(),
-    };
+    let mut edges = ServiceEdge::all(&result?.into_groups()?);
     if let Some(service) = call.arguments.string("service") {
         edges = service_graph_neighborhood(edges, service, call.arguments.number("depth").unwrap_or(1) as u64);
     }

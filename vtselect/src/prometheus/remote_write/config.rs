@@ -1,5 +1,6 @@
 //! Command-line flags for remote write.
 
+use crate::config::flag_defaults;
 use clap::Args;
 use common_base::config::{ByteSize, Period};
 use std::path::PathBuf;
@@ -39,15 +40,7 @@ pub struct RemoteWriteConfig {
 }
 
 impl Default for RemoteWriteConfig {
-    /// Matches the default of each flag.
     fn default() -> Self {
-        Self {
-            remote_write_url: None,
-            remote_write_config: None,
-            remote_write_interval: Period::from_secs(60),
-            remote_write_delay: Period::from_secs(60),
-            remote_write_queue_path: "vt-remote-write".into(),
-            remote_write_max_queue_bytes: ByteSize::mib(1_024),
-        }
+        flag_defaults()
     }
 }

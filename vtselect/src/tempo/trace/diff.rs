@@ -1,8 +1,8 @@
 //! Compares two traces span by span. Two spans match if they have the same service, name and kind, and their parents
 //! match. Several such siblings are paired in order.
 
-use super::llm_json::{otlp_kind_name, otlp_status_name};
 use super::tree::SpanHierarchy;
+use crate::otlp_names::{otlp_kind_name, otlp_status_name};
 use common_model::span::{Span, SpanKind, Trace};
 use serde::Serialize;
 use serde_json::Value;

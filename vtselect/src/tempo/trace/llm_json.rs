@@ -1,7 +1,8 @@
 //! A compact JSON format of a trace for LLMs. Attributes are plain object members, and nothing is repeated.
 
+use crate::otlp_names::{otlp_kind_name, otlp_status_name};
 use common_model::otlp::encode::group_by_origin;
-use common_model::span::{SERVICE_NAME, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
+use common_model::span::{SERVICE_NAME, Span, SpanEvent, SpanLink};
 use common_model::value::Attribute;
 use common_plan::contract::QueryError;
 use serde_json::{Map, Value, json};
@@ -149,26 +150,5 @@ fn compact_number(number: f64) -> Value {
         Value::from(number as u64)
     } else {
         Value::from(number)
-    }
-}
-
-/// Returns the OTLP name of a span kind.
-pub(super) fn otlp_kind_name(kind: SpanKind) -> &'static str {
-    match kind {
-        SpanKind::INTERNAL => "SPAN_KIND_INTERNAL",
-        SpanKind::SERVER => "SPAN_KIND_SERVER",
-        SpanKind::CLIENT => "SPAN_KIND_CLIENT",
-        SpanKind::PRODUCER => "SPAN_KIND_PRODUCER",
-        SpanKind::CONSUMER => "SPAN_KIND_CONSUMER",
-        _ => "SPAN_KIND_UNSPECIFIED",
-    }
-}
-
-/// Returns the OTLP name of a status code.
-pub(super) fn otlp_status_name(status: StatusCode) -> &'static str {
-    match status {
-        StatusCode::OK => "STATUS_CODE_OK",
-        StatusCode::ERROR => "STATUS_CODE_ERROR",
-        _ => "STATUS_CODE_UNSET",
     }
 }

@@ -3,7 +3,7 @@
 
 use super::{error, is_failed};
 use crate::query::number_patterns::collapse_numbers;
-use crate::query::{Column, ColumnAccess, ComputedColumn, EventField, SpanExpr};
+use crate::query::{Column, ColumnAccess, ComputedColumn, EventField};
 use common_model::value::AttrValue;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -31,8 +31,7 @@ impl ErrorColumn {
     }
 
     pub fn column(self) -> Column {
-        // The name selects the evaluation, so the column needs no expression.
-        Column::Computed(ComputedColumn::new(self.name(), SpanExpr::Any(Vec::new())))
+        Column::Computed(ComputedColumn::built_in(self.name()))
     }
 
     pub(crate) fn value(self, span: &dyn ColumnAccess) -> Option<AttrValue> {

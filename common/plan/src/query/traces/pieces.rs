@@ -81,27 +81,16 @@ impl SpanSelector {
 
 impl SpanFilter {
     pub(super) fn crosses_pieces(&self) -> bool {
-        match self {
-            Self::All | Self::None | Self::Test(..) => false,
-            Self::And(filters) | Self::Or(filters) => filters.iter().any(Self::crosses_pieces),
-            Self::Not(filter) => filter.crosses_pieces(),
-            Self::Value(test) => test.0.crosses_pieces(),
-            Self::Compare(sides) => sides.0.crosses_pieces() || sides.2.crosses_pieces(),
-        }
+        self.any_expr(SpanExpr::crosses_pieces)
     }
 }
 
 impl SpanExpr {
     pub(super) fn crosses_pieces(&self) -> bool {
         match self {
-            Self::Value(_) | Self::Column(_) => false,
             Self::Trace(TraceField::Duration | TraceField::RootName | TraceField::RootService) => false,
             Self::Trace(_) | Self::Parent(_) | Self::Related(..) => true,
-            Self::First(parts) | Self::Any(parts) => parts.iter().any(Self::crosses_pieces),
-            Self::Arithmetic(_, sides) => sides.0.crosses_pieces() || sides.1.crosses_pieces(),
-            Self::Holds(filter) => filter.crosses_pieces(),
-            Self::When(args) => args.0.crosses_pieces() || args.1.crosses_pieces(),
-            Self::ByText(args) => args.0.crosses_pieces() || args.1.iter().any(|(_, case)| case.crosses_pieces()),
+            _ => self.any_operand(Self::crosses_pieces),
         }
     }
 }
