@@ -56,7 +56,7 @@ impl AdminRequestGuard {
     /// derived from them and is the same on all nodes. Blocks briefly. Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// Fails if the system's random number generator fails. A failure to write the file is only logged: the disk may be
+    /// Fails if `folder` cannot be made an absolute path. A failure to write the file is only logged: the disk may be
     /// full, and the node can serve without the file.
     pub fn start(folder: &Path, secrets: ClusterSecrets) -> io::Result<Arc<Self>> {
         let file = std::path::absolute(token_file_path(folder))?;
@@ -64,7 +64,7 @@ impl AdminRequestGuard {
         let stored = AdminToken::from_file(&file)
             .ok()
             .filter(|_| secrets.current().is_empty());
-        let local_token = stored.map_or_else(AdminToken::random, Ok)?;
+        let local_token = stored.unwrap_or_else(AdminToken::random);
         let guard = Arc::new(Self {
             local_token,
             secrets,
@@ -200,7 +200,13 @@ impl AdminRequestGuard {
 
     /// Builds the rejection response, which gives the location of the token and a challenge.
     fn rejection(&self, headers: &HeaderMap) -> Response {
-        let mut response = AuthRejection::MissingAdminToken(self.file.display().to_string()).respond(headers);
+        let message = format!(
+            "admin requests that change or delete something require the admin token (the operator's token). vtctl finds \
+             it when run on this node's host or in its pod, as root or as the node's user. With curl, run there and add: \
+             -H \"Authorization: Bearer $(sudo cat {})\"",
+            self.file.display()
+        );
+        let mut response = AuthRejection::MissingAdminToken(message).respond(headers);
         let response_headers = response.headers_mut();
         response_headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"operator\""));
         self.add_challenge(response_headers);

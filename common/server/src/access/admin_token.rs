@@ -4,7 +4,6 @@
 use super::cluster_secrets::ClusterSecrets;
 use axum::http::Method;
 use ring::hmac::{HMAC_SHA256, Key, Tag, sign};
-use ring::rand::{SecureRandom as _, SystemRandom};
 use std::fmt;
 use std::io::{self, Read as _};
 use std::path::Path;
@@ -43,14 +42,8 @@ pub enum AdminTokenError {
 
 impl AdminToken {
     /// Generates a random token.
-    ///
-    /// # Errors
-    /// Fails if the system's random number generator fails.
-    pub fn random() -> io::Result<Self> {
-        let mut bytes = [0; TOKEN_HEX_DIGITS / 2];
-        let filled = SystemRandom::new().fill(&mut bytes);
-        filled.map_err(|_| io::Error::other("the system's random number generator failed"))?;
-        Ok(Self::from_bytes(&bytes))
+    pub fn random() -> Self {
+        Self::from_bytes(&rand::random::<[u8; TOKEN_HEX_DIGITS / 2]>())
     }
 
     /// Derives the token shared by everyone who knows `secret`. The token does not reveal the secret.
@@ -140,7 +133,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let good = dir.path().join(TOKEN_FILE_NAME);
         let other = dir.path().join("secret");
-        let token = AdminToken::random().unwrap();
+        let token = AdminToken::random();
         for path in [&good, &other] {
             fs::write(path, format!("{}\n", token.as_str())).unwrap();
         }

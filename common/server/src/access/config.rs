@@ -14,7 +14,6 @@ use super::users::UserRegistry;
 use crate::tenancy::TenantRegistry;
 use clap::Args;
 use common_base::reload::HotReloaded;
-use ring::rand::{SecureRandom as _, SystemRandom};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -41,8 +40,6 @@ pub enum AccessError {
     Unreadable { path: PathBuf, error: io::Error },
     #[error("invalid users file {path:?}: {reason}")]
     Invalid { path: PathBuf, reason: UsersFileError },
-    #[error("cannot generate the session signing key: the system's random number generator failed")]
-    NoRandomness,
     #[error(transparent)]
     QueryToken(#[from] QueryTokenError),
 }
@@ -62,7 +59,8 @@ impl AccessConfig {
             return Ok(AccessControl(None));
         };
         let files = vec![path.clone()];
-        let process_key = new_process_key()?;
+        // Sessions signed with this key survive a reload of the users file, but not a restart.
+        let process_key: [u8; 32] = rand::random();
         let remotes = RemoteProviderRegistry::default();
         let revocations = Arc::<RevocationTracker>::default();
         HotReloaded::watch("users", files, move || {
@@ -85,7 +83,7 @@ impl AccessControl {
         let Some(tokens) = config.load(is_exposed, default, admin_guard)? else {
             return Ok(Self(None));
         };
-        let users = UserRegistry::for_query_tokens(tokens, &new_process_key()?);
+        let users = UserRegistry::for_query_tokens(tokens, &rand::random::<[u8; 32]>());
         Ok(Self(Some(users.into())))
     }
 
@@ -108,15 +106,6 @@ impl AccessControl {
     pub(super) fn users(&self) -> Option<Arc<UserRegistry>> {
         self.0.as_ref().map(HotReloaded::load_full)
     }
-}
-
-/// Sessions signed with this key survive a reload of the users file, but not a restart.
-fn new_process_key() -> Result<[u8; 32], AccessError> {
-    let mut key = [0; 32];
-    SystemRandom::new()
-        .fill(&mut key)
-        .map_err(|_| AccessError::NoRandomness)?;
-    Ok(key)
 }
 
 fn load_users(

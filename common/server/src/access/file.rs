@@ -4,7 +4,7 @@ use super::cluster_secrets::ClusterSecrets;
 use super::file_error::UsersFileError;
 use super::permissions::Permission;
 use super::providers::{self, GrantEntry, ProviderEntry, RemoteProviderRegistry};
-use super::sessions::{SessionKeys, SessionSigner};
+use super::sessions::SessionSigner;
 use super::user::{AuthSource, AuthUser, PermissionGrant, TokenDigest};
 use super::users::UserRegistry;
 use bcrypt::HashParts;
@@ -68,16 +68,15 @@ pub(super) fn parse(
             return Err(UsersFileError::DuplicateUser(user.name.clone()));
         }
     }
-    let keys = match &file.session_key {
-        None => SessionKeys::from_cluster(secrets.clone(), process_key),
-        Some(key) if key.len() >= MIN_SESSION_KEY_LEN => SessionKeys::fixed(key.as_bytes()),
+    let sessions = match &file.session_key {
+        None => SessionSigner::from_cluster(secrets.clone(), process_key),
+        Some(key) if key.len() >= MIN_SESSION_KEY_LEN => SessionSigner::fixed(key.as_bytes()),
         Some(_) => {
             return Err(UsersFileError::ShortSessionKey {
                 min: MIN_SESSION_KEY_LEN,
             });
         }
     };
-    let sessions = SessionSigner::new(keys);
     let is_public = |endpoint| file.open.contains(&endpoint);
     let health = is_public(PublicEndpoint::Health);
     let metrics = is_public(PublicEndpoint::Metrics);

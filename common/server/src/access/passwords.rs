@@ -3,10 +3,10 @@
 
 mod limiter;
 
+use super::user::token_digest;
+use super::users::AuthFailure;
 use limiter::PasswordCheckLimiter;
 use quick_cache::sync::Cache;
-use ring::digest::{Context, SHA256};
-use ring::rand::{SecureRandom, SystemRandom};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -20,10 +20,6 @@ const DUMMY_HASH: &str = "$2b$10$EGdrhbKUv8Oc9vGiXX0HQOxSg445d458Muh7DAHskb6QbtC
 
 type CredentialsDigest = [u8; 32];
 
-/// Too many password checks are in progress.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct TooManyChecks;
-
 /// Verifies the passwords of one set of users.
 pub(super) struct PasswordVerifier {
     salt: CredentialsDigest,
@@ -36,11 +32,8 @@ pub(super) struct PasswordVerifier {
 impl PasswordVerifier {
     /// `hashes` are the users' password hashes.
     pub(super) fn new(hashes: impl Iterator<Item = String>) -> Self {
-        let mut salt = CredentialsDigest::default();
-        // If this fails, the cache keys are still digests, just without a per-process salt.
-        let _ = SystemRandom::new().fill(&mut salt);
         Self {
-            salt,
+            salt: rand::random(),
             limiter: PasswordCheckLimiter::default(),
             valid: Cache::new(RESULT_CACHE_CAPACITY),
             invalid: Cache::new(RESULT_CACHE_CAPACITY),
@@ -56,14 +49,14 @@ impl PasswordVerifier {
         password: Vec<u8>,
         hash: Option<&str>,
         peer: Option<IpAddr>,
-    ) -> Result<bool, TooManyChecks> {
+    ) -> Result<bool, AuthFailure> {
         let key = self.cache_key(raw);
         if let Some(cached) = self.cached_result(&key) {
             return Ok(cached);
         }
         let permit = tokio::time::timeout(PERMIT_TIMEOUT, self.limiter.acquire(peer)).await;
         let Ok(Some(permit)) = permit else {
-            return Err(TooManyChecks);
+            return Err(AuthFailure::TooManyChecks);
         };
         // Another request may have verified the same password in the meantime.
         if let Some(cached) = self.cached_result(&key) {
@@ -76,8 +69,8 @@ impl PasswordVerifier {
             let _permit = permit;
             bcrypt::non_truncating_verify(password, &hash).unwrap_or(false)
         };
-        let matches = tokio::task::spawn_blocking(check).await.map_err(|_| TooManyChecks)?;
-        let is_valid = matches && user_exists;
+        let matches = tokio::task::spawn_blocking(check).await;
+        let is_valid = matches.map_err(|_| AuthFailure::TooManyChecks)? && user_exists;
         let cache = if is_valid { &self.valid } else { &self.invalid };
         cache.insert(key, ());
         Ok(is_valid)
@@ -92,12 +85,7 @@ impl PasswordVerifier {
     }
 
     fn cache_key(&self, raw: &[u8]) -> CredentialsDigest {
-        let mut context = Context::new(&SHA256);
-        context.update(&self.salt);
-        context.update(raw);
-        let mut key = CredentialsDigest::default();
-        key.copy_from_slice(context.finish().as_ref());
-        key
+        token_digest(&[&self.salt[..], raw].concat())
     }
 }
 

@@ -1,5 +1,6 @@
 //! Permissions, and the table that maps request paths to the access they require.
 
+use crate::http::is_below;
 use axum::http::Method;
 use serde::Deserialize;
 
@@ -110,11 +111,7 @@ impl RoutePermissions {
 
     /// Returns the longest listed path that equals or contains `path`, and its requirement.
     pub fn longest_match(&self, path: &str) -> Option<(&'static str, AccessRequirement)> {
-        let is_below = |prefix: &str| match path.strip_prefix(prefix) {
-            Some(rest) => rest.is_empty() || rest.starts_with('/'),
-            None => false,
-        };
-        let matches = self.0.iter().filter(|(matches, _)| is_below(matches));
+        let matches = self.0.iter().filter(|(prefix, _)| is_below(path, prefix));
         matches.max_by_key(|(prefix, _)| prefix.len()).copied()
     }
 }

@@ -16,7 +16,6 @@ use clap::Args;
 use common_base::reload::HotReloaded;
 use common_base::rpc_status::RequestRejection;
 use ring::hmac::{HMAC_SHA256, Key, sign};
-use ring::rand::{SystemRandom, generate};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
@@ -216,9 +215,7 @@ fn create_if_missing(path: &Path) -> Result<(), QueryTokenError> {
         if path.try_exists()? {
             return Ok(());
         }
-        let random = generate::<[u8; 32]>(&SystemRandom::new());
-        let random = random.map_err(|_| io::Error::other("the system's random number generator failed"))?;
-        write_token_file(path, &format_token(&random.expose()))?;
+        write_token_file(path, &format_token(&rand::random::<[u8; 32]>()))?;
         tracing::warn!(file = %path.display(), "generated a new query token, because this file did not exist");
         Ok(())
     };

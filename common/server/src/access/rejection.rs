@@ -12,7 +12,7 @@ use tonic::Code;
 pub(super) enum AuthRejection {
     /// The credentials are missing or invalid.
     Unauthenticated(String),
-    /// An admin request without the admin token. Holds the path of the token file.
+    /// An admin request without the admin token.
     MissingAdminToken(String),
     Forbidden(String, Option<ErrorCode>),
     /// A browser sent the request for a page on another site.
@@ -32,22 +32,17 @@ impl AuthRejection {
     /// Returns the status and the message, for HTTP and gRPC.
     pub(super) fn status(&self) -> RequestRejection {
         let (http, grpc, text) = match self {
-            Self::Unauthenticated(text) => (StatusCode::UNAUTHORIZED, Code::Unauthenticated, text.clone()),
-            Self::MissingAdminToken(file) => (
-                StatusCode::UNAUTHORIZED,
-                Code::Unauthenticated,
-                missing_admin_token_message(file),
-            ),
-            Self::Forbidden(text, _) | Self::CrossSite(text) => {
-                (StatusCode::FORBIDDEN, Code::PermissionDenied, text.clone())
+            Self::Unauthenticated(text) | Self::MissingAdminToken(text) => {
+                (StatusCode::UNAUTHORIZED, Code::Unauthenticated, text)
             }
-            Self::UnknownHost(text) => (StatusCode::MISDIRECTED_REQUEST, Code::PermissionDenied, text.clone()),
-            Self::Invalid(text) => (StatusCode::BAD_REQUEST, Code::InvalidArgument, text.clone()),
-            Self::Busy(text) => (StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable, text.clone()),
+            Self::Forbidden(text, _) | Self::CrossSite(text) => (StatusCode::FORBIDDEN, Code::PermissionDenied, text),
+            Self::UnknownHost(text) => (StatusCode::MISDIRECTED_REQUEST, Code::PermissionDenied, text),
+            Self::Invalid(text) => (StatusCode::BAD_REQUEST, Code::InvalidArgument, text),
+            Self::Busy(text) => (StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable, text),
         };
         RequestRejection {
             retry_after: matches!(self, Self::Busy(_)).then_some(Duration::from_secs(1)),
-            ..RequestRejection::new(http, grpc, text)
+            ..RequestRejection::new(http, grpc, text.clone())
         }
     }
 
@@ -61,12 +56,4 @@ impl AuthRejection {
         }
         response
     }
-}
-
-fn missing_admin_token_message(file: &str) -> String {
-    format!(
-        "admin requests that change or delete something require the admin token (the operator's token). vtctl finds \
-         it when run on this node's host or in its pod, as root or as the node's user. With curl, run there and add: \
-         -H \"Authorization: Bearer $(sudo cat {file})\""
-    )
 }

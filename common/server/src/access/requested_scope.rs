@@ -4,8 +4,8 @@ use super::MCP_TEMPO_PATH;
 use super::permissions::{AccessRequirement, Permission};
 use super::rejection::AuthRejection;
 use crate::tenancy::{
-    AmbiguousName, IgnoredTenantName, MemberSelection, NameBindingError, QueryScope, ScopeError, TenantList,
-    TenantNameBinder, TenantNameClaim, TenantRegistry, parse_tenant_list, tenant_from_headers, tenant_name,
+    AmbiguousName, IgnoredTenantName, MemberSelection, NameBindingError, QueryScope, ScopeError, TenantNameBinder,
+    TenantNameClaim, TenantRegistry, parse_tenant_list, tenant_from_headers, tenant_name,
 };
 use axum::http::{Extensions, HeaderMap, Uri};
 use common_model::ids::TenantId;
@@ -37,10 +37,8 @@ impl RequestedScope {
         if requirement == AccessRequirement::Permission(Permission::Insert) {
             return Ok(scope);
         }
-        match parse_tenant_list(headers, known, ambiguous_name_at(uri.path())).map_err(AuthRejection::invalid)? {
-            TenantList::Absent => {}
-            TenantList::Tenants(tenants) => scope.tenants = tenants,
-        }
+        let listed = parse_tenant_list(headers, known, ambiguous_name_at(uri.path()));
+        scope.tenants = listed.map_err(AuthRejection::invalid)?;
         if requirement == AccessRequirement::MultiTenantSelect {
             scope.members = MemberSelection::All;
         } else if scope.tenants.len() > 1 {

@@ -9,7 +9,6 @@ use axum::http::header::COOKIE;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use ring::hmac::{HMAC_SHA256, Key, sign, verify};
-use ring::rand::{SecureRandom as _, SystemRandom};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const COOKIE_NAME: &str = "vt_session";
@@ -24,44 +23,12 @@ pub(super) const MAX_SESSION_TTL: Duration = Duration::from_secs(31 * 24 * 3600)
 const MAX_CLOCK_SKEW_SECS: u64 = 60;
 
 /// Issues and verifies session cookies.
-pub(super) struct SessionSigner(SessionKeys);
-
-/// The keys that sign session cookies.
-pub(super) enum SessionKeys {
+pub(super) enum SessionSigner {
     /// A single key, either configured on all nodes or private to this process.
     Fixed(Key),
     /// Keys derived from the cluster secrets, which are the same on all nodes. The process's own key is the fallback
     /// while there are no secrets.
     FromCluster(ClusterSecrets, Key),
-}
-
-impl SessionKeys {
-    pub(super) fn fixed(secret: &[u8]) -> Self {
-        Self::Fixed(Key::new(HMAC_SHA256, secret))
-    }
-
-    pub(super) fn from_cluster(secrets: ClusterSecrets, process_key: &[u8]) -> Self {
-        Self::FromCluster(secrets, Key::new(HMAC_SHA256, process_key))
-    }
-
-    /// Returns the accepted keys. The first one is used for signing.
-    fn all(&self) -> Vec<Key> {
-        match self {
-            Self::Fixed(key) => vec![key.clone()],
-            Self::FromCluster(secrets, process_key) => {
-                let derive = |secret: &Vec<u8>| {
-                    let derived = sign(&Key::new(HMAC_SHA256, secret), b"sessions");
-                    Key::new(HMAC_SHA256, derived.as_ref())
-                };
-                let shared: Vec<Key> = secrets.current().iter().map(derive).collect();
-                if shared.is_empty() {
-                    vec![process_key.clone()]
-                } else {
-                    shared
-                }
-            }
-        }
-    }
 }
 
 /// The session data of a user who is not in the users file.
@@ -111,40 +78,52 @@ impl SessionCookie {
 /// Distinguishes the sessions that one user starts in the same second, so that a logout ends only one of them.
 pub(super) type SessionNonce = [u8; 8];
 
-pub(super) fn new_nonce() -> SessionNonce {
-    let mut nonce = SessionNonce::default();
-    // The nonce is not a secret. Without randomness, a logout merely ends more sessions.
-    let _ = SystemRandom::new().fill(&mut nonce);
-    nonce
-}
-
 impl SessionSigner {
-    pub(super) fn new(keys: SessionKeys) -> Self {
-        Self(keys)
+    pub(super) fn fixed(secret: &[u8]) -> Self {
+        Self::Fixed(Key::new(HMAC_SHA256, secret))
     }
 
-    /// Returns the accepted keys. The first one is used for signing.
+    pub(super) fn from_cluster(secrets: ClusterSecrets, process_key: &[u8]) -> Self {
+        Self::FromCluster(secrets, Key::new(HMAC_SHA256, process_key))
+    }
+
+    /// Returns the accepted keys, always at least one.
     pub(super) fn keys(&self) -> Vec<Key> {
-        self.0.all()
+        let (secrets, own_key) = match self {
+            Self::Fixed(key) => (Vec::new(), key),
+            Self::FromCluster(secrets, process_key) => (secrets.current(), process_key),
+        };
+        if secrets.is_empty() {
+            return vec![own_key.clone()];
+        }
+        let derive = |secret: &Vec<u8>| {
+            let derived = sign(&Key::new(HMAC_SHA256, secret), b"sessions");
+            Key::new(HMAC_SHA256, derived.as_ref())
+        };
+        secrets.iter().map(derive).collect()
+    }
+
+    pub(super) fn signing_key(&self) -> Key {
+        self.keys().swap_remove(0)
     }
 
     /// Returns a value that changes when the users file sets a different key.
     pub(super) fn key_fingerprint(&self) -> Vec<u8> {
-        match &self.0 {
-            SessionKeys::Fixed(key) => sign(key, b"fingerprint").as_ref().to_vec(),
-            SessionKeys::FromCluster(..) => Vec::new(),
+        match self {
+            Self::Fixed(key) => sign(key, b"fingerprint").as_ref().to_vec(),
+            Self::FromCluster(..) => Vec::new(),
         }
     }
 
     /// True if other processes can have the same key.
     pub(super) fn has_shared_key(&self) -> bool {
-        !matches!(&self.0, SessionKeys::FromCluster(secrets, _) if secrets.current().is_empty())
+        !matches!(self, Self::FromCluster(secrets, _) if secrets.current().is_empty())
     }
 
     /// Returns the `set-cookie` header that starts a session. With `tls`, the browser sends the cookie over TLS only.
     pub(super) fn begin(&self, user: &AuthUser, tls: bool) -> String {
         let expires_at = now() + SESSION_TTL.as_secs();
-        let nonce = new_nonce();
+        let nonce: SessionNonce = rand::random();
         let value = self.cookie_value(&user.name, expires_at, &signing_input(user, expires_at, &nonce));
         let value = format!("{value}.{}", BASE64.encode(nonce));
         format_cookie(cookie_name(tls), &value, SESSION_TTL, tls)
@@ -177,8 +156,8 @@ impl SessionSigner {
     }
 
     fn cookie_value(&self, name: &str, expires_at: u64, signed: &[u8]) -> String {
-        let signature = self.keys().first().map(|key| BASE64.encode(sign(key, signed)));
-        format!("{}.{expires_at}.{}", BASE64.encode(name), signature.unwrap_or_default())
+        let signature = BASE64.encode(sign(&self.signing_key(), signed));
+        format!("{}.{expires_at}.{signature}", BASE64.encode(name))
     }
 
     fn verify_cookie(&self, session: &SessionCookie, signed: &[u8]) -> bool {
@@ -269,7 +248,7 @@ mod tests {
     }
 
     fn with_key(key: &[u8]) -> SessionSigner {
-        SessionSigner::new(SessionKeys::fixed(key))
+        SessionSigner::fixed(key)
     }
 
     /// Returns the cookie that a browser sends after it receives this header.
@@ -386,7 +365,7 @@ mod tests {
         let node = |secrets: &'static [&'static str], process_key: &[u8]| {
             let secrets =
                 ClusterSecrets::new(move || secrets.iter().map(|secret| secret.as_bytes().to_vec()).collect());
-            SessionSigner::new(SessionKeys::from_cluster(secrets, process_key))
+            SessionSigner::from_cluster(secrets, process_key)
         };
         let cookie_from = |from: &SessionSigner| sent_back(&from.begin(&ann, false)).unwrap();
         let before = node(&["old"], b"1");

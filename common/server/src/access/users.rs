@@ -1,11 +1,11 @@
 //! The configured users, and the authentication of a client's credentials against them.
 
 use super::credentials::{ClientCredentials, parse_credentials};
-use super::passwords::{PasswordVerifier, TooManyChecks};
+use super::passwords::PasswordVerifier;
 use super::providers::{IdentityProviders, ProviderError, TokenRoute};
 use super::query_token::QueryTokens;
 use super::revocations::{RevocationTracker, SessionGroup, SignedSession};
-use super::sessions::{SESSION_TTL, SessionCookie, SessionKeys, SessionSigner};
+use super::sessions::{SESSION_TTL, SessionCookie, SessionSigner};
 use super::user::{AuthUser, TokenDigest, token_digest};
 use axum::http::HeaderMap;
 use common_cluster::SessionGroupId;
@@ -60,7 +60,7 @@ impl UserRegistry {
 
     /// Returns the registry of a server without a users file.
     pub(super) fn for_query_tokens(tokens: Arc<QueryTokens>, process_key: &[u8]) -> Self {
-        let sessions = SessionSigner::new(SessionKeys::from_cluster(tokens.accepted.clone(), process_key));
+        let sessions = SessionSigner::from_cluster(tokens.accepted.clone(), process_key);
         let users = vec![AuthUser::query_token_holder()];
         Self {
             query_tokens: Some(tokens),
@@ -202,11 +202,8 @@ impl UserRegistry {
             ClientCredentials::Basic { name, password, raw } => {
                 let user = self.by_name(&name);
                 let hash = user.and_then(|user| user.password());
-                match self.passwords.check(&raw, password, hash, peer).await {
-                    Ok(true) => user,
-                    Ok(false) => None,
-                    Err(TooManyChecks) => return Err(AuthFailure::TooManyChecks),
-                }
+                let is_valid = self.passwords.check(&raw, password, hash, peer).await?;
+                user.filter(|_| is_valid)
             }
         };
         found.cloned().ok_or(AuthFailure::InvalidCredentials)

@@ -9,11 +9,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use std::sync::Arc;
 
-#[derive(Clone)]
-struct AdminGuardState {
-    permissions: Arc<RoutePermissions>,
-    admin_guard: Option<Arc<AdminRequestGuard>>,
-}
+type AdminGuardState = (Arc<RoutePermissions>, Option<Arc<AdminRequestGuard>>);
 
 /// Wraps `routes` so that admin requests that change something must pass `admin_guard`. Without a guard, all of them
 /// are rejected.
@@ -22,27 +18,22 @@ pub fn guard_admin_requests(
     permissions: RoutePermissions,
     admin_guard: Option<Arc<AdminRequestGuard>>,
 ) -> Router {
-    let permissions = Arc::new(permissions);
-    routes.route_layer(from_fn_with_state(
-        AdminGuardState {
-            permissions,
-            admin_guard,
-        },
-        check_admin_request,
-    ))
+    let state = (Arc::new(permissions), admin_guard);
+    routes.route_layer(from_fn_with_state(state, check_admin_request))
 }
 
 async fn check_admin_request(State(state): State<AdminGuardState>, mut request: Request, next: Next) -> Response {
-    let requirement = state.permissions.for_path(request.uri().path());
+    let (permissions, admin_guard) = state;
+    let requirement = permissions.for_path(request.uri().path());
     if requirement == AccessRequirement::Permission(Permission::Federate)
-        && let Some(admin_guard) = &state.admin_guard
+        && let Some(admin_guard) = &admin_guard
     {
         admin_guard.mark_admin_access(&mut request);
     }
     if !requirement.is_admin_mutation(request.method()) {
         return next.run(request).await;
     }
-    let Some(admin_guard) = state.admin_guard else {
+    let Some(admin_guard) = admin_guard else {
         return (StatusCode::FORBIDDEN, "this component does not accept admin requests\n").into_response();
     };
     run_if_admitted(State(admin_guard), request, next).await

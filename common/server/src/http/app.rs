@@ -46,14 +46,9 @@ impl HttpApp {
             .fallback(async |request: Request| not_found(&request))
             .method_not_allowed_fallback(method_not_allowed);
         Self {
-            router,
             hints: PathHints::standalone(prefix.clone()),
             prefix: Arc::new(prefix),
-            gate: None,
-            audit: None,
-            cors: Arc::default(),
-            rejection_log: Arc::default(),
-            home: None,
+            ..Self::bare(router)
         }
     }
 

@@ -144,11 +144,7 @@ impl CorsPolicy {
         if requirement == Some(AccessRequirement::Permission(Permission::Insert)) {
             return self.senders.as_ref();
         }
-        let is_below = |prefix: &str| match path.strip_prefix(prefix) {
-            Some(rest) => rest.is_empty() || rest.starts_with('/'),
-            None => false,
-        };
-        let entry = self.readers.iter().find(|(entry, _)| is_below(entry));
+        let entry = self.readers.iter().find(|(entry, _)| super::is_below(path, entry));
         entry.map(|(_, rules)| rules)
     }
 }

@@ -265,8 +265,7 @@ impl RequestSummary {
 
     /// True if the path is one of `bases`, or below one.
     fn is_below(&self, bases: &[&str]) -> bool {
-        let mut rests = bases.iter().filter_map(|base| self.path().strip_prefix(base));
-        rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
+        bases.iter().any(|base| super::is_below(self.path(), base))
     }
 }
 

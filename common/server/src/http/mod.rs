@@ -2,7 +2,7 @@
 //! graceful shutdown.
 //!
 //! A binary binds its sockets ([`bind`]), merges the routers of its components into one [`HttpApp`], and starts a
-//! server for each socket ([`ServerGroup`]). HTTP/1 and HTTP/2 with prior knowledge (and therefore gRPC) are detected
+//! server for each socket ([`serve()`]). HTTP/1 and HTTP/2 with prior knowledge (and therefore gRPC) are detected
 //! per connection. This module knows API paths only to explain misdirected requests.
 
 mod access_end;
@@ -28,7 +28,6 @@ mod public_metrics;
 mod rejections;
 mod request_target;
 pub mod serve;
-mod servers;
 mod stream;
 mod stream_failure;
 #[cfg(test)]
@@ -51,10 +50,10 @@ pub use limits::{ConnectionLimits, RequestBodyLimits};
 pub use listen::{ListenAddrList, bind};
 pub(crate) use openapi::openapi_router;
 pub use operational::{OPERATIONAL_REQUIRED_PERMISSIONS, OperationalState, health_router, operational_router};
+pub(crate) use path::is_below;
 pub use path::{PathPrefix, PathPrefixError, redirect_into_directory};
 pub(crate) use path_hints::ListenerDirectory;
 pub use peer::{DisplayPeer, PeerAddr};
 pub use rejections::{count_lost_request, lost_request_counter};
 pub use serve::{HttpListener, serve};
-pub use servers::ServerGroup;
 pub use stream_failure::append_stream_errors;

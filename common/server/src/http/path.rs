@@ -73,12 +73,12 @@ impl PathPrefix {
             return NormalizedUri::Unchanged;
         }
         let collapsed = collapse_slashes(path);
-        let Some(inner) = collapsed.strip_prefix(self.0.as_str()) else {
+        let Some(inner) = collapsed
+            .strip_prefix(&self.0)
+            .filter(|_| is_below(&collapsed, &self.0))
+        else {
             return NormalizedUri::OutsidePrefix;
         };
-        if !inner.is_empty() && !inner.starts_with('/') {
-            return NormalizedUri::OutsidePrefix;
-        }
         let inner = if inner.is_empty() { "/" } else { inner };
         let target = match uri.query() {
             Some(query) => format!("{inner}?{query}"),
@@ -89,6 +89,12 @@ impl PathPrefix {
             .parse()
             .map_or(NormalizedUri::OutsidePrefix, NormalizedUri::Rewritten)
     }
+}
+
+/// True if `path` equals `base`, or is below it.
+pub(crate) fn is_below(path: &str, base: &str) -> bool {
+    let rest = path.strip_prefix(base);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 fn collapse_slashes(path: &str) -> String {

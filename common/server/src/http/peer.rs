@@ -2,7 +2,7 @@
 
 use axum::http::Extensions;
 use std::fmt;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
 /// The remote address of a request's connection: the client, or a proxy in front of this server. Stored in the request
 /// extensions.
@@ -21,8 +21,7 @@ pub struct DisplayPeer(pub Option<SocketAddr>);
 
 impl fmt::Display for DisplayPeer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0.map(|peer| peer.ip()) {
-            Some(IpAddr::V6(ip)) => ip.to_canonical().fmt(f),
+        match self.0.map(|peer| peer.ip().to_canonical()) {
             Some(ip) => ip.fmt(f),
             None => f.write_str("unknown"),
         }

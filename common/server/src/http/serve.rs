@@ -22,6 +22,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use tokio_util::either::Either;
 
 /// Interval between keep-alive pings to an idle HTTP/2 peer.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
@@ -168,8 +169,8 @@ impl HttpServer {
     /// Performs the TLS handshake if the listener uses TLS.
     async fn handshake(&self, stream: TcpStream) -> io::Result<MaybeTlsStream> {
         Ok(match &self.tls {
-            Some(tls) => MaybeTlsStream::Tls(Box::new(tls.accept(stream).await?)),
-            None => MaybeTlsStream::Plain(stream),
+            Some(tls) => Either::Right(Box::new(tls.accept(stream).await?)),
+            None => Either::Left(stream),
         })
     }
 

@@ -11,6 +11,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, Re
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
 
 /// The first bytes of every HTTP/2 connection.
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -47,10 +48,8 @@ impl ConnectionOutput {
     }
 }
 
-pub(super) enum MaybeTlsStream {
-    Plain(TcpStream),
-    Tls(Box<TlsStream<TcpStream>>),
-}
+/// A plain connection on the left, or one with TLS on the right.
+pub(super) type MaybeTlsStream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
 impl ClientStream {
     /// Waits until the client has sent enough bytes to detect its HTTP version. After that, the HTTP server applies its
@@ -70,7 +69,7 @@ impl ClientStream {
         }
         if first.starts_with(&[TLS_HANDSHAKE_RECORD]) {
             // TLS libraries recognize this, and report that the server speaks plain HTTP.
-            if let MaybeTlsStream::Plain(stream) = &mut socket {
+            if let Either::Left(stream) = &mut socket {
                 let _ = stream
                     .write_all(b"HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\n\r\n")
                     .await;
@@ -114,8 +113,8 @@ impl ClientStream {
     /// True if the client presented a certificate. An invalid one would have failed the handshake.
     pub(super) fn is_verified(&self) -> bool {
         match &self.socket {
-            MaybeTlsStream::Plain(_) => false,
-            MaybeTlsStream::Tls(stream) => stream.get_ref().1.peer_certificates().is_some(),
+            Either::Left(_) => false,
+            Either::Right(stream) => stream.get_ref().1.peer_certificates().is_some(),
         }
     }
 }
@@ -126,32 +125,11 @@ impl Drop for ClientStream {
             return;
         }
         let socket = match &self.socket {
-            MaybeTlsStream::Plain(stream) => stream,
-            MaybeTlsStream::Tls(stream) => stream.get_ref().0,
+            Either::Left(stream) => stream,
+            Either::Right(stream) => stream.get_ref().0,
         };
         // This fails only if the connection is already closed.
         let _ = socket.set_zero_linger();
-    }
-}
-
-macro_rules! with {
-    ($socket:expr, $inner:ident => $answer:expr) => {
-        match $socket {
-            MaybeTlsStream::Plain(stream) => {
-                let $inner = Pin::new(stream);
-                $answer
-            }
-            MaybeTlsStream::Tls(stream) => {
-                let $inner = Pin::new(&mut **stream);
-                $answer
-            }
-        }
-    };
-}
-
-impl AsyncRead for MaybeTlsStream {
-    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        with!(self.get_mut(), stream => stream.poll_read(cx, buf))
     }
 }
 
@@ -187,7 +165,7 @@ impl AsyncRead for ClientStream {
 
 impl AsyncWrite for ClientStream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        with!(&mut self.get_mut().socket, stream => stream.poll_write(cx, buf))
+        Pin::new(&mut self.get_mut().socket).poll_write(cx, buf)
     }
 
     fn poll_write_vectored(
@@ -195,25 +173,22 @@ impl AsyncWrite for ClientStream {
         cx: &mut Context<'_>,
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        with!(&mut self.get_mut().socket, stream => stream.poll_write_vectored(cx, bufs))
+        Pin::new(&mut self.get_mut().socket).poll_write_vectored(cx, bufs)
     }
 
     fn is_write_vectored(&self) -> bool {
-        match &self.socket {
-            MaybeTlsStream::Plain(stream) => stream.is_write_vectored(),
-            MaybeTlsStream::Tls(stream) => stream.is_write_vectored(),
-        }
+        self.socket.is_write_vectored()
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Self { socket, output, .. } = self.get_mut();
-        ready!(with!(socket, stream => stream.poll_flush(cx)))?;
+        ready!(Pin::new(socket).poll_flush(cx))?;
         output.flushed.notify_waiters();
         Poll::Ready(Ok(()))
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.output.set_reset_on_drop(false);
-        with!(&mut self.get_mut().socket, stream => stream.poll_shutdown(cx))
+        Pin::new(&mut self.get_mut().socket).poll_shutdown(cx)
     }
 }

@@ -7,9 +7,9 @@ use crate::access::{
 };
 use crate::audit::AuditLog;
 use crate::http::{
-    ConnectionLimits, CorsPolicy, HttpApp, HttpConfig, ListenerDirectory, MAIN_LISTENER,
-    OPERATIONAL_REQUIRED_PERMISSIONS, OperationalState, PathPrefix, ServerGroup, ServerLifecycle, ServerPhase,
-    audit_admin_requests, guard_admin_requests, health_router, openapi_router, operational_router, require_admin_token,
+    ConnectionLimits, CorsPolicy, HttpApp, HttpConfig, HttpListener, ListenerDirectory, MAIN_LISTENER,
+    OPERATIONAL_REQUIRED_PERMISSIONS, OperationalState, PathPrefix, ServerLifecycle, ServerPhase, audit_admin_requests,
+    guard_admin_requests, health_router, openapi_router, operational_router, require_admin_token, serve,
 };
 use crate::tenancy::{TenantNameBinder, TenantNameStore, TenantRegistry};
 use axum::Router;
@@ -21,7 +21,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use utoipa::openapi::OpenApi;
 
 /// A process that serves requests until it receives a shutdown signal.
@@ -42,7 +42,8 @@ pub struct ServerProcess {
     home: Option<&'static str>,
     /// Describes the routes of the main listener, except the operational endpoints.
     openapi: OpenApi,
-    servers: ServerGroup,
+    limits: ConnectionLimits,
+    servers: JoinSet<()>,
     listeners: Arc<ListenerDirectory>,
     metrics_task: JoinHandle<()>,
 }
@@ -76,7 +77,8 @@ impl ServerProcess {
             cors: CorsPolicy::default(),
             home: None,
             openapi: OpenApi::default(),
-            servers: ServerGroup::new(lifecycle.clone(), config.connection_limits()),
+            limits: config.connection_limits(),
+            servers: JoinSet::new(),
             listeners: ListenerDirectory::new(metrics.app(), config.http_path_prefix.clone()),
             metrics_task: tokio::spawn(metrics.clone().run_maintenance()),
             operational: OperationalState {
@@ -151,7 +153,7 @@ impl ServerProcess {
 
     /// Applies `change` to the limits set by the common flags, for the servers that are started after this call.
     pub fn change_limits(&mut self, change: impl FnOnce(&mut ConnectionLimits)) {
-        self.servers.change_limits(change);
+        change(&mut self.limits);
     }
 
     /// Returns the access control configuration.
@@ -220,9 +222,18 @@ impl ServerProcess {
         app: HttpApp,
     ) -> io::Result<()> {
         let app = app.with_hints(self.listeners.hints_for(name));
-        for socket in sockets {
-            self.listeners.add(name, socket.local_addr()?.port());
-            self.servers.start(name, Some(socket), tls.clone(), app.clone())?;
+        for tcp in sockets {
+            let addr = tcp.local_addr()?;
+            self.listeners.add(name, addr.port());
+            tracing::info!(listener = name, %addr, tls = tls.is_some(), "listening");
+            let listener = HttpListener { tcp, tls: tls.clone() };
+            self.spawn_server(serve(
+                name,
+                listener,
+                app.clone(),
+                self.lifecycle().clone(),
+                self.limits,
+            ));
         }
         Ok(())
     }
@@ -265,7 +276,7 @@ impl ServerProcess {
     /// Stops accepting connections and waits until the requests in flight have finished.
     pub async fn shutdown(self) {
         self.operational.lifecycle.enter(ServerPhase::Draining);
-        self.servers.join().await;
+        self.servers.join_all().await;
         if let Some(audit) = &self.audit {
             audit.flush().await;
         }

@@ -150,18 +150,13 @@ pub(super) fn extent_from_proto(scope: Option<&proto::Scope>) -> Option<Extent> 
     let range = |range: &proto::ScopeRange| {
         Some(ExtentRange {
             epochs: (Epoch(range.first_epoch), Epoch(range.last_epoch)),
-            slots: slots_from_bytes(&range.slots)?,
+            slots: SlotSet::from_bytes(&range.slots)?,
         })
     };
     Some(Extent {
         slots: u16::try_from(scope.slots).ok()?,
         ranges: scope.ranges.iter().map(range).collect::<Option<_>>()?,
     })
-}
-
-/// Decodes a set of slots from its bitmap.
-pub(super) fn slots_from_bytes(bytes: &[u8]) -> Option<SlotSet> {
-    SlotSet::from_bytes(bytes)
 }
 
 /// Encodes a 128-bit id as big-endian bytes.

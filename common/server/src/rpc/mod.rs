@@ -45,7 +45,7 @@ pub use nodes::NodeClientPool;
 pub use notices::{EXCHANGE_TIMEOUT, NoticeExchange, NoticeTopic};
 pub use rejections::{REJECTION_REPORT_INTERVAL, RejectionReport, ServiceRejection};
 pub use secrets::SharedSecret;
-pub use state::{StateFrameError, lease_from_proto, lease_to_proto, state_frame, state_from_frame};
+pub use state::{lease_from_proto, lease_to_proto, state_frame, state_from_frame};
 pub use tenant_messages::tenant_usage_to_proto;
 pub(crate) use tenant_names::ClusterTenantNames;
 pub use view::RemoteClusterView;

@@ -269,7 +269,7 @@ impl StorageNodeClient {
     pub async fn snapshot(&self, version: u64) -> Result<Option<ClusterState>, Status> {
         let mut client = self.client.clone().max_decoding_message_size(MAX_STATE_MESSAGE_BYTES);
         let frame = checked_body(client.snapshot(SnapshotRequest { version }).await?)?;
-        Ok(super::state_from_frame(frame)?)
+        super::state_from_frame(frame)
     }
 
     /// Streams the node's cluster state if it is newer than `version`, and then every newer state. Frames without a

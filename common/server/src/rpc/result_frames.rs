@@ -2,7 +2,8 @@
 
 use super::MAX_FRAME_PAYLOAD_BYTES;
 use super::proto::{AnswerEnd, AnswerFrame, ResultCaveat, TruncatedTrace};
-use bytes::{Bytes, BytesMut};
+use super::write_frames::append;
+use bytes::Bytes;
 use common_cluster::NodeResponsePart;
 use common_model::ids::TraceId;
 use common_model::otlp::ResourceCache;
@@ -194,32 +195,13 @@ impl ResultAssembler {
 
 /// A complete result part that has not been decoded yet.
 pub struct EncodedResultPart {
-    data: ResultPartBuffer,
+    data: Bytes,
     data_length: u64,
     length: usize,
     compressed: bool,
     resources: Arc<ResourceCache>,
     schema: WireSchema,
     memory: FrameMemoryReservation,
-}
-
-/// The bytes of a part. A single chunk is kept without copying, and several chunks are concatenated.
-enum ResultPartBuffer {
-    One(Bytes),
-    Many(BytesMut),
-}
-
-impl ResultPartBuffer {
-    fn len(&self) -> usize {
-        self.bytes().len()
-    }
-
-    fn bytes(&self) -> &[u8] {
-        match self {
-            Self::One(data) => data,
-            Self::Many(data) => data,
-        }
-    }
 }
 
 impl EncodedResultPart {
@@ -235,7 +217,7 @@ impl EncodedResultPart {
             return Err(invalid_response("a part has an invalid length"));
         }
         let mut part = Self {
-            data: ResultPartBuffer::One(Bytes::new()),
+            data: Bytes::new(),
             data_length,
             length: usize::try_from(length).map_err(|_| invalid_response("a part has an invalid length"))?,
             compressed,
@@ -244,18 +226,13 @@ impl EncodedResultPart {
             memory: FrameMemoryReservation::new(&assembler.context),
         };
         part.reserve(data.len())?;
-        part.data = ResultPartBuffer::One(data);
+        part.data = data;
         Ok(part)
     }
 
     fn extend(&mut self, data: &[u8]) -> Result<(), QueryError> {
         self.reserve(data.len())?;
-        if let ResultPartBuffer::One(first) = &self.data {
-            self.data = ResultPartBuffer::Many(BytesMut::from(&**first));
-        }
-        if let ResultPartBuffer::Many(all) = &mut self.data {
-            all.extend_from_slice(data);
-        }
+        append(&mut self.data, data);
         Ok(())
     }
 
@@ -281,11 +258,11 @@ impl EncodedResultPart {
     fn decode_blocking(mut self) -> Result<QueryResult, QueryError> {
         let decoded = if self.compressed {
             self.memory.grow(self.length)?;
-            let bytes = zstd::bulk::decompress(self.data.bytes(), self.length)
+            let bytes = zstd::bulk::decompress(&self.data, self.length)
                 .map_err(|error| invalid_response(&error.to_string()))?;
             decode_result_with_cache(&bytes, &self.resources, self.schema)
         } else {
-            decode_result_with_cache(self.data.bytes(), &self.resources, self.schema)
+            decode_result_with_cache(&self.data, &self.resources, self.schema)
         };
         decoded.map_err(|error| invalid_response(&error.to_string()))
     }

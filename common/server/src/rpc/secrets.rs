@@ -52,19 +52,13 @@ pub(super) enum SecretMatch {
     Missing,
 }
 
-/// The secrets of one node. It accepts all of them.
+/// The secrets of one node, at least one. It sends the first, and accepts all of them.
 #[derive(Clone, Debug)]
-pub(super) struct SharedSecretSet {
-    first: SharedSecret,
-    others: Vec<SharedSecret>,
-}
+pub(super) struct SharedSecretSet(Vec<SharedSecret>);
 
 impl From<SharedSecret> for SharedSecretSet {
     fn from(only: SharedSecret) -> Self {
-        Self {
-            first: only,
-            others: Vec::new(),
-        }
+        Self(vec![only])
     }
 }
 
@@ -75,17 +69,14 @@ impl SharedSecretSet {
         let Ok(text) = text::decode(file) else {
             return SharedSecret::new(file.trim_ascii()).map(Self::from);
         };
-        let mut lines = text
-            .lines()
-            .filter_map(|line| SharedSecret::new(line.trim_ascii().as_bytes()));
-        let first = lines.next()?;
-        let others = lines.collect();
-        Some(Self { first, others })
+        let lines = text.lines().map(|line| line.trim_ascii().as_bytes());
+        let secrets = Vec::from_iter(lines.filter_map(SharedSecret::new));
+        (!secrets.is_empty()).then_some(Self(secrets))
     }
 
     /// Adds this node's secret to the metadata of a call.
     pub(super) fn add_to_metadata(&self, metadata: &mut MetadataMap) {
-        if let Some(value) = self.first.to_sensitive_header() {
+        if let Some(value) = self.0.first().and_then(SharedSecret::to_sensitive_header) {
             metadata.append(SECRET_HEADER, value);
         }
     }
@@ -93,8 +84,7 @@ impl SharedSecretSet {
     /// Returns the accepted secrets, starting with the one that this node sends. Keys derived from them are the same on
     /// all nodes.
     pub(super) fn all(&self) -> Vec<Vec<u8>> {
-        let all = std::iter::once(&self.first).chain(&self.others);
-        all.map(|secret| secret.hex.as_bytes().to_vec()).collect()
+        self.0.iter().map(|secret| secret.hex.as_bytes().to_vec()).collect()
     }
 
     pub(super) fn compare(&self, headers: &HeaderMap) -> SecretMatch {
@@ -103,8 +93,7 @@ impl SharedSecretSet {
         if presented.peek().is_none() {
             return SecretMatch::Missing;
         }
-        let accepted = || std::iter::once(&self.first).chain(&self.others);
-        if presented.any(|hex| accepted().any(|secret| secret.matches(hex.as_bytes()))) {
+        if presented.any(|hex| self.0.iter().any(|secret| secret.matches(hex.as_bytes()))) {
             SecretMatch::Valid
         } else {
             SecretMatch::Invalid

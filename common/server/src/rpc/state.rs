@@ -22,34 +22,11 @@ pub fn state_frame(state: Option<&ClusterState>, known_version: u64) -> StateFra
     }
 }
 
-/// The reason why a received cluster state is invalid.
-#[derive(Debug, thiserror::Error)]
-pub enum StateFrameError {
-    #[error("the cluster state has no settings")]
-    NoSettings,
-    #[error("a cluster id must have 16 bytes")]
-    InvalidClusterId,
-    #[error("an incarnation must have 16 bytes")]
-    InvalidIncarnation,
-    #[error("too many slots")]
-    TooManySlots,
-    #[error("too many replicas")]
-    TooManyReplicas,
-    #[error("the number of slots is not a power of two")]
-    SlotsNotPowerOfTwo,
-}
-
-impl From<StateFrameError> for Status {
-    fn from(error: StateFrameError) -> Self {
-        Self::data_loss(error.to_string())
-    }
-}
-
 /// The inverse of [`state_frame`]. Returns `None` if the frame has no state.
 ///
 /// # Errors
 /// Fails if the state is invalid.
-pub fn state_from_frame(frame: StateFrame) -> Result<Option<ClusterState>, StateFrameError> {
+pub fn state_from_frame(frame: StateFrame) -> Result<Option<ClusterState>, Status> {
     frame.state.map(state_from_proto).transpose()
 }
 
@@ -186,8 +163,10 @@ fn history_to_proto(history: &[PlacementEntry]) -> proto::SlotHistory {
     }
 }
 
-fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFrameError> {
-    let settings = state.settings.ok_or(StateFrameError::NoSettings)?;
+fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, Status> {
+    let settings = state
+        .settings
+        .ok_or_else(|| Status::data_loss("the cluster state has no settings"))?;
     let behind = state.members.iter().filter(|member| member.behind_on_erasures);
     let behind_on_erasures = behind.map(|member| NodeId(member.id)).collect();
     let members = state
@@ -197,7 +176,9 @@ fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFra
         .collect::<Result<Vec<_>, _>>()?;
     let tenant_names = state.tenant_names.into_iter();
     Ok(ClusterState {
-        cluster: ClusterId(id_from_bytes(&state.cluster).ok_or(StateFrameError::InvalidClusterId)?),
+        cluster: ClusterId(
+            id_from_bytes(&state.cluster).ok_or_else(|| Status::data_loss("a cluster id must have 16 bytes"))?,
+        ),
         version: state.version,
         epoch: Epoch(state.epoch),
         settings: settings_from_proto(&settings)?,
@@ -253,25 +234,28 @@ pub fn lease_from_proto(proto::Duty { holder, beat, until }: proto::Duty) -> Rem
     RemoteWriteLease { holder, beat, until }
 }
 
-fn settings_from_proto(settings: &proto::Settings) -> Result<ClusterSettings, StateFrameError> {
-    let slots = u16::try_from(settings.slots).map_err(|_| StateFrameError::TooManySlots)?;
+fn settings_from_proto(settings: &proto::Settings) -> Result<ClusterSettings, Status> {
+    let slots = u16::try_from(settings.slots).map_err(|_| Status::data_loss("too many slots"))?;
     if !slots.is_power_of_two() {
-        return Err(StateFrameError::SlotsNotPowerOfTwo);
+        return Err(Status::data_loss("the number of slots is not a power of two"));
     }
     Ok(ClusterSettings {
-        replication_factor: u8::try_from(settings.replication_factor).map_err(|_| StateFrameError::TooManyReplicas)?,
+        replication_factor: u8::try_from(settings.replication_factor)
+            .map_err(|_| Status::data_loss("too many replicas"))?,
         slots,
         retention_seconds: settings.retention_seconds,
     })
 }
 
-fn member_from_proto(member: proto::Member) -> Result<ClusterMember, StateFrameError> {
+fn member_from_proto(member: proto::Member) -> Result<ClusterMember, Status> {
     let slowness = slowness_from_proto(&member);
     Ok(ClusterMember {
         id: NodeId(member.id),
         addr: member.addr,
         zone: member.zone,
-        incarnation: Incarnation(id_from_bytes(&member.incarnation).ok_or(StateFrameError::InvalidIncarnation)?),
+        incarnation: Incarnation(
+            id_from_bytes(&member.incarnation).ok_or_else(|| Status::data_loss("an incarnation must have 16 bytes"))?,
+        ),
         state: match (member.draining, member.away) {
             (true, _) => MemberState::Draining,
             (false, true) => MemberState::Down,

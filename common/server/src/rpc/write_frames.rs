@@ -1,10 +1,10 @@
 //! Splits a write into the frames of a stream, and reassembles it.
 
 use super::MAX_FRAME_PAYLOAD_BYTES;
-use super::messages::{id_from_bytes, id_to_bytes, slots_from_bytes};
+use super::messages::{id_from_bytes, id_to_bytes};
 use super::proto::{self, HintTarget, WriteFrame, WriteHead};
 use bytes::{Bytes, BytesMut};
-use common_cluster::{NodeId, ReplicaWrite, RequestPart};
+use common_cluster::{NodeId, ReplicaWrite, RequestPart, SlotSet};
 use common_model::ids::{Epoch, RequestId, TenantId};
 use common_plan::contract::WriteError;
 
@@ -67,13 +67,14 @@ fn too_large() -> WriteError {
 /// Reassembles a write from its frames.
 pub struct WriteAssembler {
     head: WriteHead,
-    payload: WritePayloadBuffer,
+    payload: Bytes,
 }
 
-/// The payload received so far. A single chunk is kept without copying, and several chunks are concatenated.
-enum WritePayloadBuffer {
-    One(Bytes),
-    Many(BytesMut),
+/// Appends a chunk. A buffer that stays a single chunk is never copied, and one that has grown is reused.
+pub(super) fn append(buffer: &mut Bytes, chunk: &[u8]) {
+    let mut all = BytesMut::from(std::mem::take(buffer));
+    all.extend_from_slice(chunk);
+    *buffer = all.freeze();
 }
 
 impl WriteAssembler {
@@ -88,7 +89,7 @@ impl WriteAssembler {
         }
         let assembler = Self {
             head,
-            payload: WritePayloadBuffer::One(frame.payload),
+            payload: frame.payload,
         };
         assembler.check()?;
         Ok(assembler)
@@ -102,18 +103,13 @@ impl WriteAssembler {
         if frame.head.is_some() {
             return Err(invalid("duplicate header"));
         }
-        if let WritePayloadBuffer::One(first) = &self.payload {
-            self.payload = WritePayloadBuffer::Many(BytesMut::from(&**first));
-        }
-        if let WritePayloadBuffer::Many(all) = &mut self.payload {
-            all.extend_from_slice(&frame.payload);
-        }
+        append(&mut self.payload, &frame.payload);
         self.check()
     }
 
     /// True if the entire payload has arrived.
     pub fn is_complete(&self) -> bool {
-        self.length() == self.head.payload_length as usize
+        self.payload.len() == self.head.payload_length as usize
     }
 
     /// Returns the write and, for a hint, the target node and the generation of its stale marker.
@@ -121,11 +117,7 @@ impl WriteAssembler {
     /// # Errors
     /// [`WriteError::Invalid`] if the payload is truncated, or a request id or slot set is invalid.
     pub fn finish(self) -> Result<(ReplicaWrite, Option<(NodeId, u64)>), WriteError> {
-        let head = self.head;
-        let payload = match self.payload {
-            WritePayloadBuffer::One(payload) => payload,
-            WritePayloadBuffer::Many(payload) => payload.freeze(),
-        };
+        let Self { head, payload } = self;
         if payload.len() != head.payload_length as usize {
             return Err(invalid("the payload is truncated"));
         }
@@ -141,15 +133,8 @@ impl WriteAssembler {
         Ok((write, head.hint.map(|hint| (NodeId(hint.node), hint.generation))))
     }
 
-    fn length(&self) -> usize {
-        match &self.payload {
-            WritePayloadBuffer::One(payload) => payload.len(),
-            WritePayloadBuffer::Many(payload) => payload.len(),
-        }
-    }
-
     fn check(&self) -> Result<(), WriteError> {
-        if self.length() <= self.head.payload_length as usize {
+        if self.payload.len() <= self.head.payload_length as usize {
             Ok(())
         } else {
             Err(invalid("the payload is longer than its header declares"))
@@ -160,7 +145,7 @@ impl WriteAssembler {
 fn part_from_proto(part: &proto::RequestPart) -> Result<RequestPart, WriteError> {
     Ok(RequestPart {
         id: RequestId(id_from_bytes(&part.id).ok_or_else(|| invalid("a request id must have 16 bytes"))?),
-        slots: slots_from_bytes(&part.slots).ok_or_else(|| invalid("invalid slot set"))?,
+        slots: SlotSet::from_bytes(&part.slots).ok_or_else(|| invalid("invalid slot set"))?,
         bytes: part.bytes,
     })
 }

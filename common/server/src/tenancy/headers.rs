@@ -5,6 +5,7 @@ use super::TenantRegistry;
 use axum::http::{HeaderMap, HeaderValue};
 use common_model::ids::TenantId;
 use std::borrow::Cow;
+use std::collections::HashSet;
 
 pub const ACCOUNT_HEADER: &str = "accountid";
 pub const PROJECT_HEADER: &str = "projectid";
@@ -44,26 +45,6 @@ pub enum TenantError {
 #[derive(Clone, Copy, Debug)]
 pub struct IgnoredTenantName;
 
-/// The meaning of a header such as `X-Scope-OrgID: a|b` or `AccountID: 1|2`.
-#[derive(PartialEq, Eq, Debug)]
-pub(crate) enum TenantList {
-    Absent,
-    /// Distinct, in the order of the header.
-    Tenants(Vec<TenantId>),
-}
-
-impl FromIterator<TenantId> for TenantList {
-    fn from_iter<I: IntoIterator<Item = TenantId>>(tenants: I) -> Self {
-        let mut distinct = Vec::new();
-        for tenant in tenants {
-            if !distinct.contains(&tenant) {
-                distinct.push(tenant);
-            }
-        }
-        Self::Tenants(distinct)
-    }
-}
-
 /// What `a|b` means if a tenant has exactly that name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum AmbiguousName {
@@ -77,7 +58,8 @@ fn find_list<'h>(headers: &'h HeaderMap, header: &str) -> Option<Cow<'h, str>> {
     values.find(|value| value.contains(&b'|')).map(String::from_utf8_lossy)
 }
 
-/// Resolves a list of tenants.
+/// Resolves a header such as `X-Scope-OrgID: a|b` or `AccountID: 1|2` to distinct tenants, in their order. The result is
+/// empty if no header has a list.
 ///
 /// A proxy may confine its clients by setting or removing tenant headers. So a list reaches only tenants that its header
 /// can also select one at a time, and it never overrides another header.
@@ -88,22 +70,24 @@ pub(crate) fn parse_tenant_list(
     headers: &HeaderMap,
     tenants: Option<&TenantRegistry>,
     ambiguous: AmbiguousName,
-) -> Result<TenantList, TenantError> {
-    let (list, own_headers) = if ID_HEADERS.iter().any(|header| find_list(headers, header).is_some()) {
+) -> Result<Vec<TenantId>, TenantError> {
+    let (mut list, own_headers) = if ID_HEADERS.iter().any(|header| find_list(headers, header).is_some()) {
         let present = ID_HEADERS.iter().filter(|header| headers.contains_key(**header));
         (parse_id_list(headers)?, present.count())
     } else {
         (parse_name_list(headers, tenants, ambiguous)?, 1)
     };
     let values = TENANT_HEADERS.iter().flat_map(|header| headers.get_all(*header));
-    if matches!(list, TenantList::Tenants(_)) && values.count() > own_headers {
+    if !list.is_empty() && values.count() > own_headers {
         return Err(TenantError::Conflicting);
     }
+    let mut seen = HashSet::new();
+    list.retain(|tenant| seen.insert(*tenant));
     Ok(list)
 }
 
 /// Pairs accounts and projects by position. A single number applies to all tenants.
-fn parse_id_list(headers: &HeaderMap) -> Result<TenantList, TenantError> {
+fn parse_id_list(headers: &HeaderMap) -> Result<Vec<TenantId>, TenantError> {
     let accounts = parse_numbers(headers, ACCOUNT_HEADER).ok_or(TenantError::NotANumber("AccountID"))?;
     let projects = parse_numbers(headers, PROJECT_HEADER).ok_or(TenantError::NotANumber("ProjectID"))?;
     let count = accounts.len().max(projects.len());
@@ -131,17 +115,17 @@ fn parse_name_list(
     headers: &HeaderMap,
     tenants: Option<&TenantRegistry>,
     ambiguous: AmbiguousName,
-) -> Result<TenantList, TenantError> {
+) -> Result<Vec<TenantId>, TenantError> {
     let mut candidates = NAME_HEADERS.into_iter().zip(NAME_HEADER_LABELS);
     let Some((list, label)) = candidates.find_map(|(header, label)| Some((find_list(headers, header)?, label))) else {
-        return Ok(TenantList::Absent);
+        return Ok(Vec::new());
     };
     // Without a file, the list counts as one name.
     let Some(tenants) = tenants else {
-        return Ok(TenantList::Absent);
+        return Ok(Vec::new());
     };
     if ambiguous == AmbiguousName::IsTenant && tenants.by_name(list.trim()).is_some() {
-        return Ok(TenantList::Absent);
+        return Ok(Vec::new());
     }
     list.split('|')
         .map(|name| tenants.by_name(name.trim()).ok_or(TenantError::UnknownName(label)))
@@ -232,7 +216,7 @@ mod tests {
         headers
     }
 
-    fn parse_list(headers: &HeaderMap, tenants: Option<&TenantRegistry>) -> Result<TenantList, TenantError> {
+    fn parse_list(headers: &HeaderMap, tenants: Option<&TenantRegistry>) -> Result<Vec<TenantId>, TenantError> {
         parse_tenant_list(headers, tenants, AmbiguousName::IsTenant)
     }
 
@@ -264,8 +248,8 @@ mod tests {
         let tenants: TenantRegistry = file.parse().unwrap();
         let parse = |pairs: &[(&'static str, &'static str)]| parse_list(&headers(pairs), Some(&tenants));
         let both = vec![TenantId::new(1, 0), TenantId::new(2, 0)];
-        assert_eq!(parse(&[("x-scope-orgid", "a|b|z")]), Ok(TenantList::Tenants(both)));
-        assert_eq!(parse(&[("x-scope-orgid", "a")]), Ok(TenantList::Absent));
+        assert_eq!(parse(&[("x-scope-orgid", "a|b|z")]), Ok(both));
+        assert_eq!(parse(&[("x-scope-orgid", "a")]), Ok(Vec::new()));
         let unknown = Err(TenantError::UnknownName("x-tenant"));
         assert_eq!(parse(&[("x-tenant", "a|c")]), unknown);
         assert_eq!(parse(&[("x-tenant", "a|")]), unknown);
@@ -317,7 +301,7 @@ mod tests {
         );
         assert_eq!(
             parse_list(&tenant_header("münchen|東京".as_bytes()), Some(&tenants)),
-            Ok(TenantList::Tenants(vec![one, other]))
+            Ok(vec![one, other])
         );
         let latin = resolve_tenant(&tenant_header(b"m\xfcnchen"), Some(&tenants));
         assert_eq!(latin, Err(TenantError::UnknownName("x-tenant")));
@@ -327,7 +311,7 @@ mod tests {
     fn each_header_lists_only_its_own_part_of_an_id() {
         let tenants: TenantRegistry = "[[tenant]]\nid = \"1:0\"\nnames = [\"a\"]".parse().unwrap();
         let as_names = headers(&[("x-scope-orgid", "1:0|2:0")]);
-        assert_eq!(parse_list(&as_names, None), Ok(TenantList::Absent));
+        assert_eq!(parse_list(&as_names, None), Ok(Vec::new()));
         let unknown = TenantError::UnknownName("X-Scope-OrgID");
         assert_eq!(parse_list(&as_names, Some(&tenants)), Err(unknown));
 
@@ -340,8 +324,7 @@ mod tests {
             ("1:7|2:7", "", Err(TenantError::NotANumber("AccountID"))),
             ("1", "1|", Err(TenantError::NotANumber("ProjectID"))),
         ] {
-            let expected = expected
-                .map(|ids| TenantList::Tenants(ids.map(|(account, project)| TenantId::new(account, project)).into()));
+            let expected = expected.map(|ids| Vec::from(ids.map(|(account, project)| TenantId::new(account, project))));
             assert_eq!(
                 parse(&[(ACCOUNT_HEADER, accounts), (PROJECT_HEADER, projects)]),
                 expected

@@ -9,7 +9,6 @@ use axum::http::HeaderMap;
 use base64::Engine as _;
 use ring::digest::{SHA256, digest};
 use ring::hmac::{Key, sign};
-use ring::rand::{SecureRandom as _, SystemRandom};
 use subtle::ConstantTimeEq as _;
 
 /// Time allowed for logging in at the provider, in seconds.
@@ -41,11 +40,9 @@ impl LoginAttempt {
                 "the return address is not a path on this server",
             ));
         }
-        let mut random = [0; 32];
-        let filled = SystemRandom::new().fill(&mut random).ok();
-        let key = filled.and_then(|()| sessions.keys().into_iter().next());
+        let random: [u8; 32] = rand::random();
         Ok(Self {
-            key: key.ok_or(ProviderError::rejected("the system's random number generator failed"))?,
+            key: sessions.signing_key(),
             provider: provider.to_owned(),
             value: format!(
                 "{}.{}.{}",

@@ -3,7 +3,7 @@
 
 use super::IdentityProviders;
 use super::client::{TrustSettings, read_ca_certificates};
-use super::login::{ClientRegistration, ClientSecret, CodeExchangeLimiter};
+use super::login::{ClientRegistration, ClientSecret, MAX_CONCURRENT_CODE_EXCHANGES};
 use super::oauth_clients::{DeviceLoginOption, MCP_PATH, McpOAuthSettings};
 use super::provider::{GOOGLE_ISSUERS, IdentityProvider};
 use super::remote::{KeySource, ProviderOrigin, RemoteProviderRegistry};
@@ -20,6 +20,7 @@ use serde::Deserialize;
 use std::collections::HashSet;
 use std::path::PathBuf;
 use std::time::Duration;
+use tokio::sync::Semaphore;
 use url::Url;
 
 const DEFAULT_SESSION_TTL: Duration = Duration::from_secs(12 * 3600);
@@ -277,7 +278,7 @@ impl ProviderEntry {
             session_ttl: session,
             sessions_not_before: self.sessions_not_before.as_ref().map(parse_not_before).transpose()?,
             end_session: self.end_session.unwrap_or_default(),
-            exchange_limiter: CodeExchangeLimiter::default(),
+            exchange_limiter: Semaphore::new(MAX_CONCURRENT_CODE_EXCHANGES).into(),
         }))
     }
 

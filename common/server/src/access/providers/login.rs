@@ -24,7 +24,7 @@ use tokio::sync::Semaphore;
 use url::form_urlencoded;
 
 /// Maximum number of authorization codes redeemed concurrently. Each occupies a thread, and anyone can submit a code.
-const MAX_CONCURRENT_CODE_EXCHANGES: usize = 16;
+pub(super) const MAX_CONCURRENT_CODE_EXCHANGES: usize = 16;
 /// Maximum time that a code exchange waits for a permit.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -42,7 +42,7 @@ pub(super) struct ClientRegistration {
     pub(super) sessions_not_before: Option<u64>,
     /// True if a logout also ends the session at the provider.
     pub(super) end_session: bool,
-    pub(super) exchange_limiter: CodeExchangeLimiter,
+    pub(super) exchange_limiter: Arc<Semaphore>,
 }
 
 #[derive(Clone)]
@@ -50,15 +50,6 @@ pub(super) enum ClientSecret {
     Inline(String),
     /// Read on every use, so that binaries without the web UI do not need the file.
     File(PathBuf),
-}
-
-#[derive(Clone)]
-pub(super) struct CodeExchangeLimiter(Arc<Semaphore>);
-
-impl Default for CodeExchangeLimiter {
-    fn default() -> Self {
-        Self(Arc::new(Semaphore::new(MAX_CONCURRENT_CODE_EXCHANGES)))
-    }
 }
 
 /// A redirect for the browser, with its `set-cookie` headers.
@@ -268,12 +259,8 @@ impl SsoLogin<'_> {
     async fn redeem(&self, code: String, verifier: String, base: &str) -> Result<IssuedTokens, ProviderError> {
         let endpoints = self.provider.remote.endpoints.get().await?;
         let client = self.provider.remote.client.clone();
-        let Ok(Ok(permit)) = tokio::time::timeout(
-            PERMIT_TIMEOUT,
-            self.registration.exchange_limiter.0.clone().acquire_owned(),
-        )
-        .await
-        else {
+        let permit = self.registration.exchange_limiter.clone().acquire_owned();
+        let Ok(Ok(permit)) = tokio::time::timeout(PERMIT_TIMEOUT, permit).await else {
             return Err(client.record_failure(&endpoints.token, "too many sign-ins are waiting for the provider"));
         };
         let registration = self.registration.clone();

@@ -4,7 +4,7 @@
 use super::error::ProviderError;
 use super::provider::SsoIdentity;
 use super::rules::ClaimHash;
-use crate::access::sessions::{SessionNonce, new_nonce};
+use crate::access::sessions::SessionNonce;
 
 const GROUPS_TRUNCATED: u8 = 1;
 /// Always set. A ticket without it has another layout, and is rejected.
@@ -23,7 +23,7 @@ pub(super) fn encode(identity: &SsoIdentity) -> Result<Vec<u8>, ProviderError> {
     let subject_len = u8::try_from(subject.len())
         .map_err(|_| ProviderError::rejected("the token's subject is longer than 255 bytes"))?;
     let mut content = vec![HAS_SUBJECT | if identity.groups_truncated { GROUPS_TRUNCATED } else { 0 }];
-    content.extend(new_nonce());
+    content.extend(rand::random::<SessionNonce>());
     content.push(subject_len);
     content.extend(subject.as_bytes());
     content.extend(identity.claim_hashes.iter().flatten());
