@@ -5,6 +5,9 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
+/// Starts the name of the temporary file, which a crash can leave behind.
+pub const TEMPORARY_PREFIX: &str = ".tmp";
+
 /// Creates or replaces a file.
 ///
 /// # Errors
@@ -24,6 +27,7 @@ pub fn write_private(path: &Path, content: &[u8]) -> io::Result<()> {
 fn write_with_mode(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     let directory = std::path::absolute(path)?.with_file_name(".");
     let mut file = tempfile::Builder::new()
+        .prefix(TEMPORARY_PREFIX)
         .permissions(Permissions::from_mode(mode))
         .tempfile_in(&directory)?;
     file.as_file_mut().write_all(content)?;

@@ -35,6 +35,9 @@ impl RemoteWriteQueue {
                 .is_some_and(|extension| extension == REQUEST_EXTENSION)
             {
                 files.insert(name, entry.metadata()?.len());
+            } else if name.starts_with(atomic_file::TEMPORARY_PREFIX) {
+                // A leftover only wastes space, so a failure to remove it is no reason not to start.
+                let _ = fs::remove_file(entry.path());
             }
         }
         Ok(Self {
@@ -134,5 +137,21 @@ impl RemoteWriteQueue {
     fn update_size_metric(&self) {
         let bytes: u64 = self.files.lock().values().sum();
         gauge!("vt_remote_write_queue_bytes").set(bytes as f64);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn opening_removes_the_temporary_file_of_a_crash() {
+        let directory = tempfile::tempdir().unwrap();
+        let leftover = directory
+            .path()
+            .join(format!("{}a1b2c3", atomic_file::TEMPORARY_PREFIX));
+        fs::write(&leftover, "torn").unwrap();
+        let queue = RemoteWriteQueue::open(directory.path(), 1_000).unwrap();
+        assert!(queue.files.lock().is_empty() && !leftover.exists());
     }
 }
