@@ -4,6 +4,7 @@
 use crate::otlp::validate::{SpanRejectReason, SpanRejections};
 use metrics::{Counter, Histogram, Unit, counter, describe_counter, describe_gauge, histogram};
 use std::time::Duration;
+use strum::VariantArray as _;
 
 /// Metrics for one ingestion protocol.
 pub(crate) struct ProtocolMetrics {
@@ -61,7 +62,7 @@ impl DroppedSpanMetrics {
     pub(crate) fn new() -> Self {
         let counter =
             |reason: SpanRejectReason| (reason, counter!("vt_rows_dropped_total", "reason" => reason.label()));
-        Self(SpanRejectReason::all().map(counter).collect())
+        Self(SpanRejectReason::VARIANTS.iter().copied().map(counter).collect())
     }
 
     pub(crate) fn add(&self, rejections: &SpanRejections) {

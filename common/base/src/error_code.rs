@@ -2,11 +2,13 @@
 //! because the format of an error body depends on the client's protocol.
 
 use axum::http::{HeaderMap, HeaderValue};
+use strum::{EnumString, IntoStaticStr, VariantArray};
 
 const HEADER: &str = "x-error-code";
 
-/// The cause of a failed request.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// The cause of a failed request. The names of the variants are sent, so they must not change.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, EnumString, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
 pub enum ErrorCode {
     /// A TLS port received a plaintext request.
     TlsRequired,
@@ -29,33 +31,9 @@ pub enum ErrorCode {
 }
 
 impl ErrorCode {
-    const ALL: [Self; 10] = [
-        Self::TlsRequired,
-        Self::AdminTokenRequired,
-        Self::AdminPermissionRequired,
-        Self::PermissionDenied,
-        Self::UnknownPath,
-        Self::FederatePermissionRequired,
-        Self::ErasurePlanDenied,
-        Self::BackupNotConfigured,
-        Self::BackupConflict,
-        Self::UnknownPredecessor,
-    ];
-
     /// The name by which the code is sent.
     pub fn name(self) -> &'static str {
-        match self {
-            Self::TlsRequired => "tls_required",
-            Self::AdminTokenRequired => "admin_token_required",
-            Self::AdminPermissionRequired => "admin_permission_required",
-            Self::PermissionDenied => "permission_denied",
-            Self::UnknownPath => "unknown_path",
-            Self::FederatePermissionRequired => "federate_permission_required",
-            Self::ErasurePlanDenied => "erasure_plan_denied",
-            Self::BackupNotConfigured => "backup_not_configured",
-            Self::BackupConflict => "backup_conflict",
-            Self::UnknownPredecessor => "unknown_predecessor",
-        }
+        self.into()
     }
 
     /// Adds the code to the headers of a response.
@@ -65,12 +43,7 @@ impl ErrorCode {
 
     /// Returns the code of a response, or `None` if it has none that this release knows.
     pub fn from_headers(headers: &HeaderMap) -> Option<Self> {
-        Self::from_name(headers.get(HEADER)?.to_str().ok()?)
-    }
-
-    /// The inverse of [`Self::name`].
-    pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|code| code.name() == name)
+        headers.get(HEADER)?.to_str().ok()?.parse().ok()
     }
 }
 
@@ -81,7 +54,8 @@ mod tests {
     #[test]
     fn codes_round_trip_and_unknown_codes_are_ignored() {
         let mut headers = HeaderMap::new();
-        for code in ErrorCode::ALL {
+        assert_eq!(ErrorCode::TlsRequired.name(), "tls_required");
+        for &code in ErrorCode::VARIANTS {
             code.add_to(&mut headers);
             assert_eq!(ErrorCode::from_headers(&headers), Some(code));
         }

@@ -11,6 +11,8 @@ use serde_json::json;
 use std::time::Duration;
 use tonic::{Code, Status};
 
+pub use prost_types::Duration as RetryDelay;
+
 const RETRY_INFO_TYPE_URL: &str = "type.googleapis.com/google.rpc.RetryInfo";
 
 /// `google.rpc.Status`
@@ -21,16 +23,7 @@ pub struct RpcStatus {
     #[prost(string, tag = "2")]
     pub message: String,
     #[prost(message, repeated, tag = "3")]
-    pub details: Vec<RpcStatusDetail>,
-}
-
-/// `google.protobuf.Any`
-#[derive(Clone, PartialEq, Message)]
-pub struct RpcStatusDetail {
-    #[prost(string, tag = "1")]
-    pub type_url: String,
-    #[prost(bytes = "vec", tag = "2")]
-    pub value: Vec<u8>,
+    pub details: Vec<prost_types::Any>,
 }
 
 /// `google.rpc.RetryInfo`
@@ -38,24 +31,6 @@ pub struct RpcStatusDetail {
 pub struct RetryInfo {
     #[prost(message, optional, tag = "1")]
     pub retry_delay: Option<RetryDelay>,
-}
-
-/// `google.protobuf.Duration`
-#[derive(Clone, Copy, PartialEq, Message)]
-pub struct RetryDelay {
-    #[prost(int64, tag = "1")]
-    pub seconds: i64,
-    #[prost(int32, tag = "2")]
-    pub nanos: i32,
-}
-
-impl From<Duration> for RetryDelay {
-    fn from(delay: Duration) -> Self {
-        Self {
-            seconds: i64::try_from(delay.as_secs()).unwrap_or(i64::MAX),
-            nanos: i32::try_from(delay.subsec_nanos()).unwrap_or_default(),
-        }
-    }
 }
 
 /// The rejection of a request, with its status for both HTTP and gRPC.
@@ -115,10 +90,10 @@ impl RequestRejection {
 
     /// Returns the status message, with a `RetryInfo` if there is a retry delay.
     pub fn status(&self) -> RpcStatus {
-        let details = self.retry_after.map(|delay| RpcStatusDetail {
+        let details = self.retry_after.map(|delay| prost_types::Any {
             type_url: RETRY_INFO_TYPE_URL.to_owned(),
             value: RetryInfo {
-                retry_delay: Some(delay.into()),
+                retry_delay: delay.try_into().ok(),
             }
             .encode_to_vec(),
         });

@@ -1,24 +1,29 @@
 //! Newtypes for the identifiers of traces, spans, tenants and requests.
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
 /// A 16-byte trace id (W3C Trace Context). The all-zero id is invalid and is rejected at ingestion.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, Display)]
+#[display("{:032x}", u128::from_be_bytes(self.0))]
 pub struct TraceId(pub [u8; 16]);
 
 /// An 8-byte span id (W3C Trace Context). The all-zero id is invalid and is rejected at ingestion.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, Display)]
+#[display("{:016x}", u64::from_be_bytes(self.0))]
 pub struct SpanId(pub [u8; 8]);
 
 /// A tenant: `AccountID << 32 | ProjectID`.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, Display)]
+#[display("{}:{}", self.account(), self.project())]
 pub struct TenantId(pub u64);
 
 /// Identifies a client request, so that a retried request is stored only once. It is a 128-bit hash of the tenant and
 /// the body.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, Display)]
+#[display("{:032x}", self.0)]
 pub struct RequestId(pub u128);
 
 /// A placement epoch. All rows of a block were written in the same epoch. A standalone node stays at epoch 0.
@@ -73,6 +78,19 @@ impl SpanId {
     pub fn is_zero(&self) -> bool {
         self.0 == [0; 8]
     }
+
+    /// Derives the id of a Zipkin server span that shares this id with its client span. The result is deterministic,
+    /// so it is the same wherever it is computed.
+    #[must_use]
+    pub fn unshared(self) -> Self {
+        let inverted = Self(self.0.map(|byte| !byte));
+        // An all-zero id is invalid, both as input and as result.
+        if self.is_zero() || inverted.is_zero() {
+            self
+        } else {
+            inverted
+        }
+    }
 }
 
 impl TenantId {
@@ -96,30 +114,22 @@ impl RequestId {
     }
 }
 
-/// Reads 1 to `2 * N` hexadecimal digits, left-padded with zeros.
-fn parse_hex<const N: usize>(text: &str) -> Result<[u8; N], IdError> {
-    let err = || IdError::NotHex {
-        max: 2 * N,
+/// Reads 1 to `max` hexadecimal digits.
+fn parse_hex(text: &str, max: usize) -> Result<u128, IdError> {
+    // `from_str_radix` would also accept a sign.
+    let is_valid = text.len() <= max && !text.starts_with('+');
+    let number = u128::from_str_radix(text, 16).ok().filter(|_| is_valid);
+    number.ok_or_else(|| IdError::NotHex {
+        max,
         got: text.chars().take(80).collect(),
-    };
-    if text.is_empty() || text.len() > 2 * N {
-        return Err(err());
-    }
-    let mut out = [0u8; N];
-    for (i, c) in text.bytes().rev().enumerate() {
-        let digit = (c as char).to_digit(16).ok_or_else(err)? as u8;
-        if let Some(byte) = out.get_mut(N - 1 - i / 2) {
-            *byte |= digit << (4 * (i % 2));
-        }
-    }
-    Ok(out)
+    })
 }
 
 impl FromStr for TraceId {
     type Err = IdError;
     /// 1 to 32 hexadecimal digits of either case, left-padded with zeros.
     fn from_str(text: &str) -> Result<Self, IdError> {
-        parse_hex(text).map(Self)
+        Ok(Self(parse_hex(text, 32)?.to_be_bytes()))
     }
 }
 
@@ -127,7 +137,7 @@ impl FromStr for SpanId {
     type Err = IdError;
     /// 1 to 16 hexadecimal digits of either case, left-padded with zeros.
     fn from_str(text: &str) -> Result<Self, IdError> {
-        parse_hex(text).map(Self)
+        Ok(Self((parse_hex(text, 16)? as u64).to_be_bytes()))
     }
 }
 
@@ -140,33 +150,6 @@ impl FromStr for TenantId {
             (Ok(account), Ok(project)) => Ok(Self::new(account, project)),
             _ => Err(IdError::NotTenant(text.chars().take(80).collect())),
         }
-    }
-}
-
-impl fmt::Display for TraceId {
-    /// 32 lower-case hexadecimal digits.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:032x}", u128::from_be_bytes(self.0))
-    }
-}
-
-impl fmt::Display for SpanId {
-    /// 16 lower-case hexadecimal digits.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}", u64::from_be_bytes(self.0))
-    }
-}
-
-impl fmt::Display for TenantId {
-    /// `AccountID:ProjectID`.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.account(), self.project())
-    }
-}
-
-impl fmt::Display for RequestId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:032x}", self.0)
     }
 }
 
@@ -194,7 +177,7 @@ mod tests {
 
     #[test]
     fn invalid_ids_are_rejected() {
-        for bad in ["", "x", "é", &"0".repeat(33), "12 "] {
+        for bad in ["", "x", "+1", "é", &"0".repeat(33), "12 "] {
             assert!(bad.parse::<TraceId>().is_err(), "{bad:?}");
         }
     }

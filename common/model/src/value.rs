@@ -7,14 +7,18 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 /// An attribute value. Storage preserves its type: a value ingested as an int is returned as an int.
-#[derive(Clone, Debug, PartialEq, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Default, Serialize, Deserialize, derive_more::From)]
 pub enum AttrValue {
     /// An `AnyValue` without a value.
     #[default]
     Empty,
+    #[from(&str, String)]
     Str(Arc<str>),
+    #[from]
     Bool(bool),
+    #[from]
     Int(i64),
+    #[from]
     Double(f64),
     Bytes(Arc<[u8]>),
     #[serde(deserialize_with = "depth::bounded")]
@@ -213,36 +217,6 @@ pub fn write_double(d: f64, out: &mut String) {
 fn encode_base64(bytes: &[u8]) -> String {
     use base64::Engine as _;
     base64::engine::general_purpose::STANDARD.encode(bytes)
-}
-
-impl From<&str> for AttrValue {
-    fn from(s: &str) -> Self {
-        Self::Str(s.into())
-    }
-}
-
-impl From<String> for AttrValue {
-    fn from(s: String) -> Self {
-        Self::Str(s.into())
-    }
-}
-
-impl From<bool> for AttrValue {
-    fn from(b: bool) -> Self {
-        Self::Bool(b)
-    }
-}
-
-impl From<i64> for AttrValue {
-    fn from(i: i64) -> Self {
-        Self::Int(i)
-    }
-}
-
-impl From<f64> for AttrValue {
-    fn from(d: f64) -> Self {
-        Self::Double(d)
-    }
 }
 
 #[cfg(test)]

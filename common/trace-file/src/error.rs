@@ -6,15 +6,19 @@ use std::fmt;
 use std::io;
 
 /// A position or a range in a file, after decompression.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, derive_more::Display)]
 pub enum FileLocation {
     /// Counted from 1.
+    #[display("line {_0}")]
     Line(u64),
     /// An offset in a binary file.
+    #[display("byte {_0}")]
     Byte(u64),
     /// The first and the last line.
+    #[display("lines {_0} to {_1}")]
     Lines(u64, u64),
     /// The offsets of the first and the last byte.
+    #[display("bytes {_0} to {_1}")]
     Bytes(u64, u64),
 }
 
@@ -31,17 +35,6 @@ impl FileLocation {
         match self {
             Self::Line(only) | Self::Byte(only) => (only, only),
             Self::Lines(first, last) | Self::Bytes(first, last) => (first, last),
-        }
-    }
-}
-
-impl fmt::Display for FileLocation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Line(line) => write!(f, "line {line}"),
-            Self::Byte(offset) => write!(f, "byte {offset}"),
-            Self::Lines(first, last) => write!(f, "lines {first} to {last}"),
-            Self::Bytes(first, last) => write!(f, "bytes {first} to {last}"),
         }
     }
 }

@@ -34,7 +34,10 @@ pub(super) async fn run_task<T: DeserializeOwned>(
         let status = poll(client, addr, &task).await?;
         if let Some(message) = status.error {
             let addr = addr.to_owned();
-            let code = status.error_code.as_deref().and_then(ErrorCode::from_name);
+            let code = status
+                .error_code
+                .as_deref()
+                .and_then(|code| code.parse::<ErrorCode>().ok());
             return Err(BackupCommandError::Task { addr, code, message });
         }
         if let Some(result) = status.result {

@@ -14,6 +14,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::header::{ACCEPT_ENCODING, ALLOW, CONTENT_TYPE, HeaderMap, HeaderValue};
 use axum::http::{Method, Response, StatusCode, request};
+use axum::response::IntoResponse as _;
 use axum::routing::any;
 use common_base::rpc_status::{BodyFormat, RequestRejection};
 use common_model::ids::TenantId;
@@ -32,6 +33,15 @@ const LOG_PATHS: [&str; 2] = ["/insert/opentelemetry/v1/logs", "/v1/logs"];
 
 /// Catch-all routes for exporters whose base URL has extra path segments, or whose URL has no path.
 const FALLBACK_PATHS: [&str; 4] = ["/insert/{*odd}", "/v1/{*odd}", "/v1development/profiles", "/"];
+
+const TRACE_TYPE_LABELS: [&str; 2] = [
+    "opentelemetry_traces_otlphttp_protobuf",
+    "opentelemetry_traces_otlphttp_json",
+];
+const LOG_TYPE_LABELS: [&str; 2] = [
+    "opentelemetry_logs_otlphttp_protobuf",
+    "opentelemetry_logs_otlphttp_json",
+];
 
 const PROTOBUF: &str = "application/x-protobuf";
 const JSON: &str = "application/json";
@@ -56,41 +66,21 @@ pub(crate) fn router(receiver: &Arc<SpanReceiver>) -> Router {
     for service in UNSUPPORTED_SERVICES {
         router = router.route(service, any(reject_unsupported_service));
     }
-    let traces = TRACE_PATHS.map(|path| {
-        let type_labels = [
-            "opentelemetry_traces_otlphttp_protobuf",
-            "opentelemetry_traces_otlphttp_json",
-        ];
-        OtlpHttpEndpoint::new(
-            receiver,
-            path,
-            [PayloadFormat::Protobuf, PayloadFormat::Json],
-            type_labels,
-        )
+    let [insert, standard] = [0, 1].map(|index| {
+        let trace_formats = [PayloadFormat::Protobuf, PayloadFormat::Json];
+        let log_formats = [PayloadFormat::LogsProtobuf, PayloadFormat::LogsJson];
+        Arc::new([
+            OtlpHttpEndpoint::new(receiver, TRACE_PATHS[index], trace_formats, TRACE_TYPE_LABELS),
+            OtlpHttpEndpoint::new(receiver, LOG_PATHS[index], log_formats, LOG_TYPE_LABELS),
+        ])
     });
-    let logs = LOG_PATHS.map(|path| {
-        let type_labels = [
-            "opentelemetry_logs_otlphttp_protobuf",
-            "opentelemetry_logs_otlphttp_json",
-        ];
-        OtlpHttpEndpoint::new(
-            receiver,
-            path,
-            [PayloadFormat::LogsProtobuf, PayloadFormat::LogsJson],
-            type_labels,
-        )
-    });
-    let [insert, standard] = traces;
-    let [insert_logs, standard_logs] = logs;
-    let insert = Arc::new([insert, insert_logs]);
-    let standard = Arc::new([standard, standard_logs]);
     for path in TRACE_PATHS.into_iter().chain(FALLBACK_PATHS) {
-        let endpoint = if path.starts_with("/insert") {
-            insert.clone()
+        let endpoints = if path.starts_with("/insert") {
+            &insert
         } else {
-            standard.clone()
+            &standard
         };
-        router = router.route(path, any(handle_request).with_state(endpoint));
+        router = router.route(path, any(handle_request).with_state(endpoints.clone()));
     }
     router
 }
@@ -155,14 +145,10 @@ impl OtlpHttpEndpoint {
         let started = Instant::now();
         let (head, body) = request.into_parts();
         let [protobuf, json] = self.formats;
-        let format = match body_format {
-            BodyFormat::Protobuf => Ok(protobuf),
-            BodyFormat::Json => Ok(json),
+        let outcome = match body_format {
+            BodyFormat::Protobuf => self.ingest(protobuf, &head, pin!(body), &self.protobuf_metrics).await,
+            BodyFormat::Json => self.ingest(json, &head, pin!(body), &self.json_metrics).await,
             _ => Err(unsupported_content_type(&head.headers)),
-        };
-        let outcome = match format {
-            Ok(format) => self.ingest(format, &head, pin!(body)).await,
-            Err(error) => Err(error),
         };
         self.path_metrics.record_response(
             started.elapsed(),
@@ -182,11 +168,8 @@ impl OtlpHttpEndpoint {
         format: PayloadFormat,
         head: &request::Parts,
         body: Pin<&mut Body>,
+        metrics: &ProtocolMetrics,
     ) -> Result<IngestReport, InsertError> {
-        let metrics = match format {
-            PayloadFormat::Protobuf | PayloadFormat::LogsProtobuf => &self.protobuf_metrics,
-            _ => &self.json_metrics,
-        };
         if path_tenant_conflicts(head.uri.path(), &head.headers) {
             let message = "set the tenant with the headers AccountID and ProjectID, not in the path";
             return Err(InsertError::BadRequest(message.to_owned()));
@@ -225,14 +208,10 @@ fn unsupported_content_type(headers: &HeaderMap) -> InsertError {
 }
 
 pub(super) fn success_response(body_format: BodyFormat, report: &IngestReport) -> Response<Body> {
-    let (content_type, body) = match body_format {
-        BodyFormat::Protobuf => (PROTOBUF, response::encode_protobuf(report).into()),
-        _ => (JSON, response::encode_json(report).into()),
-    };
-    let mut response = Response::new(body);
-    let content_type = HeaderValue::from_static(content_type);
-    response.headers_mut().insert(CONTENT_TYPE, content_type);
-    response
+    match body_format {
+        BodyFormat::Protobuf => ([(CONTENT_TYPE, PROTOBUF)], response::encode_protobuf(report)).into_response(),
+        _ => ([(CONTENT_TYPE, JSON)], response::encode_json(report)).into_response(),
+    }
 }
 
 pub(super) fn error_response(body_format: BodyFormat, error: &InsertError) -> Response<Body> {

@@ -119,15 +119,19 @@ enum StrategyKind {
 }
 
 impl StrategiesFile {
-    /// Returns the unknown keys in strategies. They are not errors, because Jaeger accepts them too, but a misspelled
-    /// `param` counts as 0.
-    fn unknown_keys(&self) -> Vec<String> {
+    /// Returns each strategy with its name for messages.
+    fn strategies(&self) -> impl Iterator<Item = (String, &StrategyConfig)> {
         let services = self.service_strategies.iter();
         let services = services.map(|entry| (format!("service {:?}", entry.service), &entry.strategy));
         let default = self.default_strategy.iter();
-        let default = default.map(|strategy| ("the default strategy".to_owned(), strategy));
+        services.chain(default.map(|strategy| ("the default strategy".to_owned(), strategy)))
+    }
+
+    /// Returns the unknown keys in strategies. They are not errors, because Jaeger accepts them too, but a misspelled
+    /// `param` counts as 0.
+    fn unknown_keys(&self) -> Vec<String> {
         let mut keys = Vec::new();
-        for (context, strategy) in services.chain(default) {
+        for (context, strategy) in self.strategies() {
             keys.extend(strategy.unknown.keys().map(|key| format!("{key:?} of {context}")));
             for entry in &strategy.operation_strategies {
                 let operation_keys = entry.unknown.keys();
@@ -136,18 +140,12 @@ impl StrategiesFile {
         }
         keys
     }
-}
 
-impl StrategiesFile {
     /// Returns the strategies that sample nothing because they have no `param`, as in Jaeger. Usually `param` is
     /// misspelled or a tool wrote `null`.
     fn strategies_without_param(&self) -> Vec<String> {
-        let services = self.service_strategies.iter();
-        let services = services.map(|entry| (format!("service {:?}", entry.service), &entry.strategy));
-        let default = self.default_strategy.iter();
-        let default = default.map(|strategy| ("the default strategy".to_owned(), strategy));
         let mut found = Vec::new();
-        for (context, strategy) in services.chain(default) {
+        for (context, strategy) in self.strategies() {
             for entry in &strategy.operation_strategies {
                 if entry.kind == StrategyKind::Probabilistic && entry.param.is_none() {
                     found.push(format!("{context}, operation {:?},", entry.operation));
@@ -397,38 +395,28 @@ impl OperationStrategyConfig {
 /// Validates and returns a target in traces per second.
 fn parse_target(param: Option<f64>, context: &str, adaptive: &AdaptiveSamplingOptions) -> Result<f64, StrategiesError> {
     let target = param.unwrap_or(adaptive.target_samples_per_second);
-    if target > 0.0 && target.is_finite() {
-        Ok(target)
-    } else {
-        Err(StrategiesError::InvalidParam {
-            context: context.to_owned(),
-            requirement: "the target must be above 0 traces per second",
-            value: target,
-        })
-    }
+    let requirement = "the target must be above 0 traces per second";
+    check_param(target, target > 0.0 && target.is_finite(), requirement, context)
 }
 
 fn parse_probability(param: f64, context: &str) -> Result<ProbabilisticSamplingStrategy, StrategiesError> {
-    match param {
-        0.0..=1.0 => Ok(ProbabilisticSamplingStrategy { sampling_rate: param }),
-        _ => Err(StrategiesError::InvalidParam {
-            context: context.to_owned(),
-            requirement: "the probability must be between 0 and 1",
-            value: param,
-        }),
-    }
+    let requirement = "the probability must be between 0 and 1";
+    let sampling_rate = check_param(param, (0.0..=1.0).contains(&param), requirement, context)?;
+    Ok(ProbabilisticSamplingStrategy { sampling_rate })
 }
 
-#[allow(clippy::cast_possible_truncation, reason = "the bounds are checked")]
 fn parse_rate_limit(param: f64, context: &str) -> Result<i32, StrategiesError> {
-    match param {
-        0.0..=1e9 if param.fract() == 0.0 => Ok(param as i32),
-        _ => Err(StrategiesError::InvalidParam {
-            context: context.to_owned(),
-            requirement: "traces per second must be an integer from 0 to 1000000000",
-            value: param,
-        }),
-    }
+    let is_valid = (0.0..=1e9).contains(&param) && param.fract() == 0.0;
+    let requirement = "traces per second must be an integer from 0 to 1000000000";
+    Ok(check_param(param, is_valid, requirement, context)? as i32)
+}
+
+fn check_param(value: f64, is_valid: bool, requirement: &'static str, context: &str) -> Result<f64, StrategiesError> {
+    is_valid.then_some(value).ok_or_else(|| StrategiesError::InvalidParam {
+        context: context.to_owned(),
+        requirement,
+        value,
+    })
 }
 
 #[cfg(test)]

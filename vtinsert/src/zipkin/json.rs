@@ -115,21 +115,12 @@ fn count_values(text: &str) -> usize {
 pub(super) fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     let value = Value::deserialize(deserializer)?;
     Ok(match &value {
-        Value::Number(number) => number.as_u64().or_else(|| number.as_f64().map(truncate_to_u64)),
+        // The cast drops the fraction, and turns negative numbers into zero.
+        Value::Number(number) => number.as_u64().or_else(|| Some(number.as_f64()? as u64)),
         Value::String(text) => text.trim().parse().ok(),
         _ => None,
     }
     .unwrap_or_default())
-}
-
-/// Drops the fraction. Negative numbers become zero.
-#[allow(
-    clippy::cast_sign_loss,
-    clippy::cast_possible_truncation,
-    reason = "the conversion stays within the bounds"
-)]
-fn truncate_to_u64(number: f64) -> u64 {
-    number as u64
 }
 
 /// Deserializes a string. Any other value is converted to its JSON representation, and `null` to an empty string.
@@ -144,7 +135,7 @@ pub(super) fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(S
     Ok(pairs.map(|(key, value)| (key, value_to_string(value))).collect())
 }
 
-pub(super) fn value_to_string(value: Value) -> String {
+fn value_to_string(value: Value) -> String {
     match value {
         Value::String(text) => text,
         Value::Null => String::new(),

@@ -45,9 +45,9 @@ impl SharedSpanIds {
         let is_replaced = |id| self.replaced.contains(&(span.trace_id, id));
         if is_shared && (!is_root(span.id, span.parent) || is_replaced(span.id)) {
             span.parent = span.id;
-            span.id = server_span_id(span.id);
+            span.id = span.id.unshared();
         } else if span.parent != span.id && is_replaced(span.parent) {
-            span.parent = server_span_id(span.parent);
+            span.parent = span.parent.unshared();
         }
     }
 }
@@ -55,16 +55,4 @@ impl SharedSpanIds {
 /// Some clients set a root span as its own parent.
 fn is_root(id: SpanId, parent: SpanId) -> bool {
     parent.is_zero() || parent == id
-}
-
-/// Derives the server span's ID from the shared ID. The result is deterministic, so it is the same wherever it is
-/// computed.
-fn server_span_id(id: SpanId) -> SpanId {
-    let inverted = SpanId(id.0.map(|byte| !byte));
-    // An all-zero ID is invalid, both as input and as result.
-    if id.is_zero() || inverted.is_zero() {
-        id
-    } else {
-        inverted
-    }
 }

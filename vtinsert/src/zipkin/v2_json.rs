@@ -17,9 +17,8 @@ pub const JSON: OtlpTranslator = OtlpTranslator {
     translate: |bytes, _| json::translate(bytes, collect_shared_ids, add_spans),
 };
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Default)]
 #[serde(rename_all = "camelCase", default)]
-#[derive(Default)]
 struct V2JsonSpan {
     #[serde(deserialize_with = "text")]
     trace_id: String,
@@ -45,15 +44,15 @@ struct V2JsonSpan {
 
 #[derive(Deserialize, Default)]
 #[serde(rename_all = "camelCase", default)]
-pub(super) struct V2JsonEndpoint {
+struct V2JsonEndpoint {
     #[serde(deserialize_with = "text")]
-    pub(super) service_name: String,
+    service_name: String,
     #[serde(deserialize_with = "text")]
-    pub(super) ipv4: String,
+    ipv4: String,
     #[serde(deserialize_with = "text")]
-    pub(super) ipv6: String,
+    ipv6: String,
     #[serde(deserialize_with = "number")]
-    pub(super) port: u64,
+    port: u64,
 }
 
 #[derive(Deserialize, Default)]
@@ -143,22 +142,16 @@ fn convert_span(span: &V2JsonSpan) -> Result<ZipkinV2Span<'_>, (SpanRejectReason
     };
     Ok(ZipkinV2Span {
         draft,
-        local: convert_endpoint(span.local_endpoint.as_ref()),
-        remote: convert_endpoint(span.remote_endpoint.as_ref()),
+        local: span.local_endpoint.as_ref().map(convert_endpoint).unwrap_or_default(),
+        remote: span.remote_endpoint.as_ref().map(convert_endpoint).unwrap_or_default(),
         shared: span.shared == Some(true),
     })
 }
 
-fn convert_endpoint(endpoint: Option<&V2JsonEndpoint>) -> V2Endpoint<'_> {
-    endpoint.map(V2JsonEndpoint::to_endpoint).unwrap_or_default()
-}
-
-impl V2JsonEndpoint {
-    pub(super) fn to_endpoint(&self) -> V2Endpoint<'_> {
-        V2Endpoint {
-            service: self.service_name.as_bytes(),
-            address: self.ipv6.parse().or_else(|_| self.ipv4.parse()).ok(),
-            port: i64::try_from(self.port).unwrap_or_default(),
-        }
+fn convert_endpoint(endpoint: &V2JsonEndpoint) -> V2Endpoint<'_> {
+    V2Endpoint {
+        service: endpoint.service_name.as_bytes(),
+        address: endpoint.ipv6.parse().or_else(|_| endpoint.ipv4.parse()).ok(),
+        port: i64::try_from(endpoint.port).unwrap_or_default(),
     }
 }

@@ -1,6 +1,5 @@
 //! Structured logging to standard error, as text or as one JSON object per line.
 
-use std::fmt;
 use std::io::IsTerminal;
 use std::str::FromStr;
 use tracing::level_filters::LevelFilter;
@@ -39,7 +38,7 @@ pub enum LogFormat {
 }
 
 /// Selects the events to log: a default level, and levels per module.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
 pub struct LogFilter(String);
 
 /// The string is not a valid log filter.
@@ -78,12 +77,6 @@ impl LogFilter {
         };
         // The filter was validated when it was created.
         text.parse().unwrap_or_default()
-    }
-}
-
-impl fmt::Display for LogFilter {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
     }
 }
 

@@ -1,7 +1,6 @@
 //! The supported TLS versions and cipher suites, named as in VictoriaMetrics and the IANA registry.
 
 use super::TlsError;
-use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
@@ -9,7 +8,8 @@ use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 
 /// The oldest TLS version that a listener accepts.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, strum::Display)]
+#[strum(serialize_all = "UPPERCASE")]
 pub enum MinTlsVersion {
     #[default]
     Tls12,
@@ -26,15 +26,6 @@ impl FromStr for MinTlsVersion {
             "TLS10" | "TLS11" => Err(TlsError::InsecureVersion),
             _ => Err(TlsError::UnknownVersion),
         }
-    }
-}
-
-impl fmt::Display for MinTlsVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Tls12 => "TLS12",
-            Self::Tls13 => "TLS13",
-        })
     }
 }
 

@@ -65,7 +65,8 @@ pub(super) enum OtlpFieldType {
 }
 
 use OtlpFieldType::{
-    Base64, Bool, Double, Enum, Fixed32, Fixed64, Flattened, HexId, Int64, Messages, Skipped, Text, Texts, Uint32,
+    Base64, Bool, Double, Enum, Fixed32, Fixed64, Flattened, HexId, Int64, Message, Messages, Skipped, Text, Texts,
+    Uint32,
 };
 
 const fn field(json: &'static str, proto: &'static str, number: u32, kind: OtlpFieldType) -> FieldSchema {
@@ -115,7 +116,7 @@ pub(super) static REQUEST: MessageSchema =
     message(&[field("resourceSpans", "resource_spans", 1, Messages(&RESOURCE_SPANS))]);
 
 pub(super) static RESOURCE_SPANS: MessageSchema = message(&[
-    field("resource", "resource", 1, OtlpFieldType::Message(&RESOURCE)),
+    field("resource", "resource", 1, Message(&RESOURCE)),
     field("scopeSpans", "scope_spans", number::SCOPE_SPANS, Messages(&SCOPE_SPANS)),
     field("schemaUrl", "schema_url", 3, Text),
     field(
@@ -131,13 +132,13 @@ pub(super) static LOGS_REQUEST: MessageSchema =
     message(&[field("resourceLogs", "resource_logs", 1, Messages(&RESOURCE_LOGS))]);
 
 static RESOURCE_LOGS: MessageSchema = message(&[
-    field("resource", "resource", 1, OtlpFieldType::Message(&RESOURCE)),
+    field("resource", "resource", 1, Message(&RESOURCE)),
     field("scopeLogs", "scope_logs", 2, Messages(&SCOPE_LOGS)),
     field("schemaUrl", "schema_url", 3, Text),
 ]);
 
 static SCOPE_LOGS: MessageSchema = message(&[
-    field("scope", "scope", 1, OtlpFieldType::Message(&SCOPE)),
+    field("scope", "scope", 1, Message(&SCOPE)),
     field("logRecords", "log_records", 2, Messages(&LOG_RECORD)),
     field("schemaUrl", "schema_url", 3, Text),
 ]);
@@ -146,7 +147,7 @@ static LOG_RECORD: MessageSchema = message(&[
     field("timeUnixNano", "time_unix_nano", 1, Fixed64),
     field("severityNumber", "severity_number", 0, Skipped),
     field("severityText", "severity_text", 0, Skipped),
-    field("body", "body", 5, OtlpFieldType::Message(&ANY_VALUE)),
+    field("body", "body", 5, Message(&ANY_VALUE)),
     field("attributes", "attributes", 6, Messages(&KEY_VALUE)),
     field("droppedAttributesCount", "dropped_attributes_count", 7, Uint32),
     field("flags", "flags", 0, Skipped),
@@ -172,15 +173,10 @@ pub(super) static ENTITY_REF: MessageSchema = message(&[
 ]);
 
 static SCOPE_SPANS: MessageSchema = message(&[
-    field("scope", "scope", 1, OtlpFieldType::Message(&SCOPE)),
+    field("scope", "scope", 1, Message(&SCOPE)),
     field("spans", "spans", 2, Messages(&SPAN)),
     field("schemaUrl", "schema_url", 3, Text),
-    field(
-        "instrumentationLibrary",
-        "instrumentation_library",
-        1,
-        OtlpFieldType::Message(&SCOPE),
-    ),
+    field("instrumentationLibrary", "instrumentation_library", 1, Message(&SCOPE)),
 ]);
 
 static SCOPE: MessageSchema = message(&[
@@ -205,7 +201,7 @@ static SPAN: MessageSchema = message(&[
     field("droppedEventsCount", "dropped_events_count", 12, Uint32),
     field("links", "links", 13, Messages(&LINK)),
     field("droppedLinksCount", "dropped_links_count", 14, Uint32),
-    field("status", "status", 15, OtlpFieldType::Message(&STATUS)),
+    field("status", "status", 15, Message(&STATUS)),
     field("flags", "flags", 16, Fixed32),
 ]);
 
@@ -246,13 +242,13 @@ static KEY_VALUE: MessageSchema = MessageSchema {
     is_pair: true,
     ..message(&[
         field("key", "key", number::KEY, Text),
-        field("value", "value", 2, OtlpFieldType::Message(&ANY_VALUE)),
+        field("value", "value", 2, Message(&ANY_VALUE)),
         field("keyStrindex", "key_strindex", 0, Skipped),
     ])
 };
 
 /// `KeyValue.value`
-pub(super) static VALUE: FieldSchema = field("value", "value", 2, OtlpFieldType::Message(&ANY_VALUE));
+pub(super) static VALUE: FieldSchema = field("value", "value", 2, Message(&ANY_VALUE));
 
 pub(super) static ANY_VALUE: MessageSchema = MessageSchema {
     is_union: true,
@@ -261,18 +257,8 @@ pub(super) static ANY_VALUE: MessageSchema = MessageSchema {
         field("boolValue", "bool_value", number::BOOL_VALUE, Bool),
         field("intValue", "int_value", number::INT_VALUE, Int64),
         field("doubleValue", "double_value", number::DOUBLE_VALUE, Double),
-        field(
-            "arrayValue",
-            "array_value",
-            number::ARRAY_VALUE,
-            OtlpFieldType::Message(&ARRAY_VALUE),
-        ),
-        field(
-            "kvlistValue",
-            "kvlist_value",
-            6,
-            OtlpFieldType::Message(&KEY_VALUE_LIST),
-        ),
+        field("arrayValue", "array_value", number::ARRAY_VALUE, Message(&ARRAY_VALUE)),
+        field("kvlistValue", "kvlist_value", 6, Message(&KEY_VALUE_LIST)),
         field("bytesValue", "bytes_value", number::BYTES_VALUE, Base64),
         field("stringValueStrindex", "string_value_strindex", 0, Skipped),
         field("value", "value", 0, Flattened(&ANY_VALUE)),

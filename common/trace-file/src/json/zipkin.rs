@@ -203,7 +203,7 @@ fn unshare_ids(spans: &mut [Span], shared: &HashSet<usize>) {
         if shared.contains(&index) && (span.parent_span_id.is_some() || clients.contains(&key(span))) {
             servers.insert(key(span));
             span.parent_span_id = Some(span.span_id);
-            span.span_id = server_span_id(span.span_id);
+            span.span_id = span.span_id.unshared();
         } else {
             others.push(span);
         }
@@ -212,14 +212,9 @@ fn unshare_ids(spans: &mut [Span], shared: &HashSet<usize>) {
         if let Some(parent) = span.parent_span_id
             && servers.contains(&(span.trace_id, parent, span.service_name().into_owned()))
         {
-            span.parent_span_id = Some(server_span_id(parent));
+            span.parent_span_id = Some(parent.unshared());
         }
     }
-}
-
-fn server_span_id(id: SpanId) -> SpanId {
-    let inverted = SpanId(id.0.map(|byte| !byte));
-    if inverted.is_zero() { id } else { inverted }
 }
 
 /// Gives a span without a timestamp the time of its first annotation, or else the start of its trace.

@@ -2,9 +2,10 @@
 
 use common_model::otlp::wire::ProtobufError;
 use std::fmt;
+use strum::VariantArray;
 
 /// The reason why a span, or its resource or scope, is invalid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, VariantArray)]
 pub enum SpanRejectReason {
     InvalidTraceId,
     InvalidSpanId,
@@ -26,33 +27,13 @@ pub enum SpanRejectReason {
     Unreadable,
 }
 
-/// All reasons, in declaration order.
-const REASONS: [SpanRejectReason; 14] = [
-    SpanRejectReason::InvalidTraceId,
-    SpanRejectReason::InvalidSpanId,
-    SpanRejectReason::InvalidParentId,
-    SpanRejectReason::StartTooOld,
-    SpanRejectReason::ReadOnlyPartition,
-    SpanRejectReason::StartIn1970,
-    SpanRejectReason::StartTooNew,
-    SpanRejectReason::TooManyAttributes,
-    SpanRejectReason::MostlyEmpty,
-    SpanRejectReason::KeyTooLong,
-    SpanRejectReason::ValueTooDeep,
-    SpanRejectReason::NotUtf8,
-    SpanRejectReason::NotProtobuf,
-    SpanRejectReason::Unreadable,
-];
-
 /// The level at which a problem was found. An invalid resource or scope causes all its spans to be rejected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, VariantArray)]
 pub enum RejectLocation {
     Span,
     Resource,
     Scope,
 }
-
-const LOCATIONS: [RejectLocation; 3] = [RejectLocation::Span, RejectLocation::Resource, RejectLocation::Scope];
 
 impl From<ProtobufError> for SpanRejectReason {
     fn from(error: ProtobufError) -> Self {
@@ -82,11 +63,6 @@ impl SpanRejectReason {
             Self::NotProtobuf => "invalid_protobuf",
             Self::Unreadable => "invalid_span",
         }
-    }
-
-    /// Returns all reasons.
-    pub fn all() -> impl Iterator<Item = Self> {
-        REASONS.into_iter()
     }
 
     /// Returns the explanation that the sender receives.
@@ -124,7 +100,7 @@ impl SpanRejectReason {
 /// Number of rejected spans in one message, by location and reason.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct SpanRejections {
-    counts: [[u64; REASONS.len()]; LOCATIONS.len()],
+    counts: [[u64; SpanRejectReason::VARIANTS.len()]; RejectLocation::VARIANTS.len()],
 }
 
 impl SpanRejections {
@@ -166,12 +142,15 @@ impl SpanRejections {
 
     /// Iterates over the non-zero counts.
     pub fn iter(&self) -> impl Iterator<Item = (RejectLocation, SpanRejectReason, u64)> + '_ {
-        self.counts.iter().zip(LOCATIONS).flat_map(|(row, location)| {
-            row.iter()
-                .zip(REASONS)
-                .filter(|(count, _)| **count > 0)
-                .map(move |(count, reason)| (location, reason, *count))
-        })
+        self.counts
+            .iter()
+            .zip(RejectLocation::VARIANTS)
+            .flat_map(|(row, location)| {
+                row.iter()
+                    .zip(SpanRejectReason::VARIANTS)
+                    .filter(|(count, _)| **count > 0)
+                    .map(move |(count, reason)| (*location, *reason, *count))
+            })
     }
 }
 

@@ -32,35 +32,25 @@ pub fn protobuf<'s>(spans: impl IntoIterator<Item = &'s Span>) -> Vec<u8> {
 /// Reorders the spans so that those with the same resource, and within it the same scope, are adjacent. The order is
 /// otherwise stable.
 pub fn group_by_origin(spans: &[Span]) -> Vec<&Span> {
-    let mut resources = OriginInterner::default();
-    let mut scopes = OriginInterner::default();
+    let mut resources = Vec::new();
+    let mut scopes = Vec::new();
     let mut numbered = Vec::with_capacity(spans.len());
     for span in spans {
-        let number = (resources.intern(&span.resource), scopes.intern(&span.scope));
+        let number = (intern(&mut resources, &span.resource), intern(&mut scopes, &span.scope));
         numbered.push((number, span));
     }
     numbered.sort_by_key(|(number, _)| *number);
     numbered.into_iter().map(|(_, span)| span).collect()
 }
 
-/// Distinct values in order of first appearance.
-struct OriginInterner<'s, T>(Vec<&'s Arc<T>>);
-
-impl<T> Default for OriginInterner<'_, T> {
-    fn default() -> Self {
-        Self(Vec::new())
-    }
-}
-
-impl<'s, T: PartialEq> OriginInterner<'s, T> {
-    fn intern(&mut self, value: &'s Arc<T>) -> usize {
-        let by_address = self.0.iter().position(|known| Arc::ptr_eq(known, value));
-        let known = by_address.or_else(|| self.0.iter().position(|known| *known == value));
-        known.unwrap_or_else(|| {
-            self.0.push(value);
-            self.0.len() - 1
-        })
-    }
+/// Returns the index of `value` in `distinct`, to which it is appended if it is new.
+fn intern<'s, T: PartialEq>(distinct: &mut Vec<&'s Arc<T>>, value: &'s Arc<T>) -> usize {
+    let by_address = distinct.iter().position(|known| Arc::ptr_eq(known, value));
+    let known = by_address.or_else(|| distinct.iter().position(|known| *known == value));
+    known.unwrap_or_else(|| {
+        distinct.push(value);
+        distinct.len() - 1
+    })
 }
 
 fn same<T: PartialEq>(a: &Arc<T>, b: &Arc<T>) -> bool {

@@ -2,28 +2,36 @@
 
 use super::trace_state;
 use crate::value::AttrValue;
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
-use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
 /// One way to record a sampling rate. Rollups store this type, so new variants go last.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, Display)]
 pub enum RateSource {
     /// OpenTelemetry's `ot=th:`. A large weight must be consistent with the trace's randomness.
+    #[display("tracestate")]
     Threshold,
+    #[display("tracestate-unchecked")]
     UncheckedThreshold,
     /// `ot=p:`, from an earlier draft of OpenTelemetry's specification.
+    #[display("tracestate-p")]
     PowerOfTwo,
     /// `es=s:`, from Elastic's agents.
+    #[display("tracestate-elastic")]
     Elastic,
     /// `sampler.param`, if `sampler.type` says that it is a probability.
+    #[display("jaeger")]
     Jaeger,
     /// An attribute in which 20 means one in 20.
+    #[display("one-in:{_0}")]
     OneIn(Arc<str>),
     /// An attribute in which 0.05 means one in 20.
+    #[display("probability:{_0}")]
     Probability(Arc<str>),
     /// An attribute in which 5 means one in 20.
+    #[display("percent:{_0}")]
     Percent(Arc<str>),
 }
 
@@ -71,21 +79,6 @@ fn number(value: &AttrValue) -> Option<f64> {
     }
 }
 
-impl fmt::Display for RateSource {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Threshold => f.write_str("tracestate"),
-            Self::UncheckedThreshold => f.write_str("tracestate-unchecked"),
-            Self::PowerOfTwo => f.write_str("tracestate-p"),
-            Self::Elastic => f.write_str("tracestate-elastic"),
-            Self::Jaeger => f.write_str("jaeger"),
-            Self::OneIn(key) => write!(f, "one-in:{key}"),
-            Self::Probability(key) => write!(f, "probability:{key}"),
-            Self::Percent(key) => write!(f, "percent:{key}"),
-        }
-    }
-}
-
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidSamplingSource {
     #[error(
@@ -121,12 +114,14 @@ impl FromStr for RateSource {
 }
 
 /// One entry of `--search.samplingSources`.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, Display)]
 pub enum SamplingSource {
     Applied(RateSource),
     /// The source causes no warning.
+    #[display("ignore:{_0}")]
     Ignored(RateSource),
     /// Occurs only in the settings of stored rollups. No query has it, so none uses their weights.
+    #[display("legacy")]
     Legacy,
 }
 
@@ -143,16 +138,6 @@ impl SamplingSource {
         match self {
             Self::Applied(source) => Some(source),
             Self::Ignored(_) | Self::Legacy => None,
-        }
-    }
-}
-
-impl fmt::Display for SamplingSource {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Applied(source) => write!(f, "{source}"),
-            Self::Ignored(source) => write!(f, "ignore:{source}"),
-            Self::Legacy => f.write_str("legacy"),
         }
     }
 }
