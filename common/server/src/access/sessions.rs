@@ -279,7 +279,7 @@ mod tests {
             ..session.clone()
         };
         assert!(!signer.is_valid(&later, &ann));
-        let signature = sign(&signer.0.all()[0], &signing_input(&ann, 1_000, &session.content))
+        let signature = sign(&signer.signing_key(), &signing_input(&ann, 1_000, &session.content))
             .as_ref()
             .to_vec();
         assert!(!signer.is_valid(

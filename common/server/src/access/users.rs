@@ -27,7 +27,7 @@ pub(super) struct UserRegistry {
 }
 
 /// The reason why a client could not be authenticated.
-#[derive(Debug)]
+#[derive(PartialEq, Debug)]
 pub(super) enum AuthFailure {
     MissingCredentials,
     InvalidCredentials,
