@@ -12,40 +12,52 @@ pub(super) fn render(text: &mut String) {
     let mut write = |name: &str, help: &str, value: f64| {
         let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
         // Writing to a String cannot fail.
-        let _ = write!(
-            text,
-            "# HELP process_{name} {help}\n# TYPE process_{name} {kind}\nprocess_{name} {value}\n"
-        );
+        let _ = write!(text, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}\n");
     };
     if let Ok(stat) = process.stat() {
         let seconds = |ticks: u64| ticks as f64 / procfs::ticks_per_second() as f64;
         let total = seconds(stat.utime + stat.stime);
-        write("cpu_seconds_total", "Total user and system CPU time", total);
-        write("cpu_seconds_user_total", "User CPU time", seconds(stat.utime));
-        write("cpu_seconds_system_total", "System CPU time", seconds(stat.stime));
+        write("process_cpu_seconds_total", "Total user and system CPU time", total);
+        write("process_cpu_seconds_user_total", "User CPU time", seconds(stat.utime));
+        write(
+            "process_cpu_seconds_system_total",
+            "System CPU time",
+            seconds(stat.stime),
+        );
         let resident = stat.rss_bytes().get() as f64;
-        write("resident_memory_bytes", "Resident memory size", resident);
-        write("virtual_memory_bytes", "Virtual memory size", stat.vsize as f64);
-        write("num_threads", "Threads", stat.num_threads as f64);
+        write("process_resident_memory_bytes", "Resident memory size", resident);
+        write("process_virtual_memory_bytes", "Virtual memory size", stat.vsize as f64);
+        write("process_num_threads", "Threads", stat.num_threads as f64);
     }
     if let Some(kib) = process.status().ok().and_then(|status| status.vmhwm) {
-        let help = "Peak resident memory size since the process started";
-        write("resident_memory_peak_bytes", help, kib as f64 * 1024.0);
+        write(
+            "process_resident_memory_peak_bytes",
+            "Peak resident memory size since the process started",
+            kib as f64 * 1024.0,
+        );
     }
     if let Ok(count) = process.fd_count() {
-        write("open_fds", "Open file descriptors, including connections", count as f64);
+        write(
+            "process_open_fds",
+            "Open file descriptors, including connections",
+            count as f64,
+        );
     }
     if let Some(limit) = getrlimit(Resource::Nofile).current {
-        write("max_fds", "Maximum number of open file descriptors", limit as f64);
+        write(
+            "process_max_fds",
+            "Maximum number of open file descriptors",
+            limit as f64,
+        );
     }
     if let Ok(io) = process.io() {
         write(
-            "io_storage_read_bytes_total",
+            "process_io_storage_read_bytes_total",
             "Bytes read from disks",
             io.read_bytes as f64,
         );
         write(
-            "io_storage_written_bytes_total",
+            "process_io_storage_written_bytes_total",
             "Bytes written to disks",
             io.write_bytes as f64,
         );
