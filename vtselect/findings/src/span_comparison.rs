@@ -156,12 +156,16 @@ pub fn span_differences(
     Ok(if keeps_most_of_selection { without_huge } else { found })
 }
 
+/// Builds strings only for the huge traces, because a range may have millions, and this memory is not tracked.
 fn find_huge_traces(reader: &AnalysisReader<'_>, range: TimeRange) -> Result<Vec<String>, QueryError> {
-    let traces = reader.count_by(range, SpanFilter::All, Column::Field(SpanField::TraceId))?;
-    let median = upper_median(traces.values().copied(), f64::total_cmp).unwrap_or_default();
-    let max_spans = (median * HUGE_TRACE_RATIOS.0).max(traces.values().sum::<f64>() / HUGE_TRACE_RATIOS.1);
-    let huge = traces.into_iter().filter(|(_, spans)| *spans > max_spans);
-    Ok(huge.map(|(trace, _)| trace).collect())
+    let by = vec![Column::Field(SpanField::TraceId).into()];
+    let groups = reader.aggregate(range, SpanFilter::All, by, vec![count(None)])?;
+    let spans = || (0..groups.len()).map(|group| group_number(&groups, 0, group));
+    let median = upper_median(spans(), f64::total_cmp).unwrap_or_default();
+    let max_spans = (median * HUGE_TRACE_RATIOS.0).max(spans().sum::<f64>() / HUGE_TRACE_RATIOS.1);
+    let huge = (0..groups.len()).filter(|group| group_number(&groups, 0, *group) > max_spans);
+    let ids = huge.filter_map(|group| Some(groups.key(group).next()?.text().into_owned()));
+    Ok(ids.collect())
 }
 
 fn compare_selection(
