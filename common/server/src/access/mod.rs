@@ -42,6 +42,7 @@ pub use file_error::UsersFileError;
 pub use gate::AuthGate;
 pub use hosts::{AllowedHosts, HostName, HostNameError};
 pub use login::{LoginError, LoginOptions, LogoutOutcome};
+pub(crate) use permissions::is_below;
 pub use permissions::{AccessRequirement, Permission, RoutePermissions};
 pub use providers::{
     DeviceLoginOption, LoginRedirect, MCP_PATH, MCP_RESOURCE_PATHS, MCP_TEMPO_PATH, ProviderDataError, ProviderError,

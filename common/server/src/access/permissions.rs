@@ -1,6 +1,5 @@
 //! Permissions, and the table that maps request paths to the access they require.
 
-use crate::http::is_below;
 use axum::http::Method;
 use serde::Deserialize;
 
@@ -83,6 +82,12 @@ impl AccessRequirement {
         let is_read_only = matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS);
         self.is_admin_route() && self != Self::Maintenance && !is_read_only
     }
+}
+
+/// True if `path` equals `base`, or is below it.
+pub(crate) fn is_below(path: &str, base: &str) -> bool {
+    let rest = path.strip_prefix(base);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// The access required by each path of a listener. Unlisted paths require [`Permission::Admin`].

@@ -2,7 +2,7 @@
 //! browser. Browsers send preflight requests without credentials, so this layer runs before the auth middleware, and
 //! also adds its headers to rejections.
 
-use crate::access::{AccessRequirement, Permission};
+use crate::access::{AccessRequirement, Permission, is_below};
 use axum::http::header::ORIGIN;
 use axum::http::{HeaderMap, HeaderValue, Method};
 use std::fmt;
@@ -144,7 +144,7 @@ impl CorsPolicy {
         if requirement == Some(AccessRequirement::Permission(Permission::Insert)) {
             return self.senders.as_ref();
         }
-        let entry = self.readers.iter().find(|(entry, _)| super::is_below(path, entry));
+        let entry = self.readers.iter().find(|(entry, _)| is_below(path, entry));
         entry.map(|(_, rules)| rules)
     }
 }

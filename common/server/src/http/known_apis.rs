@@ -1,6 +1,7 @@
 //! The table of vt's APIs: how to recognize a request for each, and which component and listener serve it.
 
 use super::PeerAddr;
+use crate::access::is_below;
 use axum::extract::Request;
 use axum::http::{Method, Uri};
 use common_base::rpc_status::BodyFormat;
@@ -265,7 +266,7 @@ impl RequestSummary {
 
     /// True if the path is one of `bases`, or below one.
     fn is_below(&self, bases: &[&str]) -> bool {
-        bases.iter().any(|base| super::is_below(self.path(), base))
+        bases.iter().any(|base| is_below(self.path(), base))
     }
 }
 

@@ -50,7 +50,6 @@ pub use limits::{ConnectionLimits, RequestBodyLimits};
 pub use listen::{ListenAddrList, bind};
 pub(crate) use openapi::openapi_router;
 pub use operational::{OPERATIONAL_REQUIRED_PERMISSIONS, OperationalState, health_router, operational_router};
-pub(crate) use path::is_below;
 pub use path::{PathPrefix, PathPrefixError, redirect_into_directory};
 pub(crate) use path_hints::ListenerDirectory;
 pub use peer::{DisplayPeer, PeerAddr};

@@ -1,5 +1,6 @@
 //! Normalizes request paths: collapses repeated slashes and strips the configured prefix.
 
+use crate::access::is_below;
 use crate::original_uri::original_uri;
 use axum::extract::Request;
 use axum::http::header::LOCATION;
@@ -89,12 +90,6 @@ impl PathPrefix {
             .parse()
             .map_or(NormalizedUri::OutsidePrefix, NormalizedUri::Rewritten)
     }
-}
-
-/// True if `path` equals `base`, or is below it.
-pub(crate) fn is_below(path: &str, base: &str) -> bool {
-    let rest = path.strip_prefix(base);
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 fn collapse_slashes(path: &str) -> String {

@@ -53,6 +53,12 @@ pub fn external_builder(url: &Url, trusted: Option<TrustedCertificates>) -> Resu
 
 /// Describes why a request failed. The client's own message names no cause, and quotes the URL with its secrets.
 pub fn root_cause(error: &(dyn Error + 'static)) -> String {
+    // The library words a timeout in several ways, depending on which of its timers has fired.
+    let request_error = error.downcast_ref::<reqwest::Error>();
+    if let Some(timeout) = request_error.filter(|error| error.is_timeout()) {
+        let phase = if timeout.is_connect() { "connection" } else { "request" };
+        return format!("{phase} timeout");
+    }
     let cause = error_chain(error).last().unwrap_or(error);
     tls_failure(error).map_or_else(|| cause.to_string(), |reason| format!("TLS failed: {reason}"))
 }
