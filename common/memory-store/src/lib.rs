@@ -7,6 +7,7 @@ mod differences;
 mod evaluate;
 mod parts;
 mod rows;
+pub mod sampling_fixture;
 mod store;
 mod usage;
 

@@ -65,6 +65,10 @@ fn parse(text: &str) -> Option<u64> {
         .find(|c: char| !c.is_ascii_digit() && c != '.')
         .unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
+    // The library also accepts bits, and prefixes such as `m`, whose meaning differs between Docker and Kubernetes.
+    if !unit.is_empty() && !unit.ends_with(['B', 'b']) {
+        return None;
+    }
     let factor = Byte::from_u64_with_unit(1, Unit::parse_str(unit, true, true).ok()?)?.as_u64();
     // `Byte::parse_str` rounds up instead, so a flag such as 1.2TiB would differ from the setting that it has stored.
     match number.split_once('.') {
@@ -120,7 +124,6 @@ mod tests {
             ("1gib", 1 << 30),
             ("1.5KiB", 1536),
             ("1.1KiB", 1126),
-            ("10Gi", 10 << 30),
             ("2TB", 2_000_000_000_000),
         ] {
             assert_eq!(text.parse::<ByteSize>().unwrap().bytes(), bytes, "{text}");
@@ -134,6 +137,10 @@ mod tests {
             "MiB",
             "-1",
             "1XB",
+            "512m",
+            "10Gi",
+            "8bit",
+            "100Mbit",
             "1.2.3MB",
             "99999999TiB",
             "1e30",

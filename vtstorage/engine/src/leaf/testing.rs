@@ -8,7 +8,6 @@ use bytes::Bytes;
 use common_model::date::Date;
 use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
 use common_model::otlp::encode::protobuf;
-use common_model::span::sampling::SamplingSettings;
 use common_model::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use common_model::time::UnixNanos;
 use common_model::value::{AttrValue, Attribute};
@@ -270,15 +269,4 @@ pub(crate) fn spans(max_spans: usize) -> BoxedStrategy<Vec<Span>> {
             spans
         })
         .boxed()
-}
-
-/// Returns sampling settings that differ from the default in their sources and in their maximum weight.
-pub(super) fn many_sources() -> SamplingSettings {
-    let sources = [
-        "tracestate-unchecked",
-        "jaeger",
-        "one-in:sampleRate",
-        "one-in:SampleRate",
-    ];
-    SamplingSettings::new(sources.map(|source| source.parse().unwrap()).into(), 1_000_000)
 }

@@ -13,7 +13,9 @@ pub fn decode_utf16(json: &[u8]) -> Option<String> {
         [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => UTF_16BE,
         _ => return None,
     };
-    Some(encoding.decode_with_bom_removal(json).0.into_owned())
+    // Half of a code unit at the end would become a replacement character, and hide that the input is truncated.
+    let (units, _) = json.as_chunks::<2>();
+    Some(encoding.decode_with_bom_removal(units.as_flattened()).0.into_owned())
 }
 
 /// Returns the input as valid JSON, with replacement characters for invalid Unicode. Returns `None` if there is nothing

@@ -11,7 +11,7 @@ const REPRESENTABLE_SECONDS: std::ops::Range<i64> = i64::MIN / SECOND..i64::MAX 
 const DATE_TIME_LEN: usize = "2006-01-02T15:04:05".len();
 
 /// Parses `2006-01-02T15:04:05`, an optional fraction of up to nine digits, and then `Z`, `±hh:mm`, `±hhmm` or nothing
-/// (UTC). A space may replace the `T`. These are the values that LogsQL treats as times: `jiff` accepts more.
+/// (UTC). A space may replace the `T`. Only such values count as times in queries: `jiff` accepts more.
 pub fn parse_rfc3339(s: &str) -> Option<i64> {
     let (local, rest) = s.split_at_checked(DATE_TIME_LEN)?;
     let (fraction, offset) = split_zone(rest)?;

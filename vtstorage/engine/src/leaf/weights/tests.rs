@@ -1,6 +1,7 @@
 use crate::leaf::aggregate::tests::{comparable, groups};
-use crate::leaf::testing::{NOON, many_sources};
+use crate::leaf::testing::NOON;
 use crate::leaf::tests::{SpanLayout, plan, run_plan, view};
+use common_memory_store::sampling_fixture::many_sources;
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::sampling::{SamplingRules, SamplingSettings};
 use common_model::span::{InstrumentationScope, Resource, Span, SpanKind};

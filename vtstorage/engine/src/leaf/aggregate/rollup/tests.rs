@@ -9,12 +9,12 @@ mod rebalancing;
 
 use super::{ReaderRole, RollupMaintenance, RollupSources};
 use crate::leaf::query::LeafQuery;
-use crate::leaf::testing::many_sources;
 use crate::leaf::{ColdPartitions, CorruptionFlag, execute};
 use crate::store::Engine;
 use crate::store::testing::{TODAY, noon, open, trace_id, write_spans};
 use common_cluster::{Extent, Slot};
 use common_macros::boxed_async;
+use common_memory_store::sampling_fixture::many_sources;
 use common_model::ids::{SpanId, TenantId};
 use common_model::span::sampling::SamplingRules;
 use common_model::span::{Resource, Span, SpanKind, StatusCode};
