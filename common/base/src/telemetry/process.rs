@@ -27,7 +27,7 @@ pub(super) fn render(text: &mut String) {
         let resident = stat.rss_bytes().get() as f64;
         write("process_resident_memory_bytes", "Resident memory size", resident);
         write("process_virtual_memory_bytes", "Virtual memory size", stat.vsize as f64);
-        write("process_num_threads", "Threads", stat.num_threads as f64);
+        write("process_num_threads", "Number of threads", stat.num_threads as f64);
     }
     if let Some(kib) = process.status().ok().and_then(|status| status.vmhwm) {
         write(
