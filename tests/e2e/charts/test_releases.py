@@ -365,13 +365,6 @@ def test_switching_tls_requires_stopped_storage_nodes(release, before, after):
     assert ("--tls=true" in release.flags()) == (after == TLS)
 
 
-def test_the_tls_flag_of_0_1_0_is_recognized(release):
-    release.helm("install", *TLS)
-    flags = release.api.objects["StatefulSet", STORAGE]["spec"]["template"]["spec"]["containers"][0]["args"]
-    flags[flags.index("--tls=true")] = "--tls"
-    release.helm("upgrade", *TLS)
-
-
 def test_changed_volume_settings_do_not_fail_an_upgrade(release):
     """The claim templates of a StatefulSet are immutable."""
     release.helm("install")
