@@ -69,6 +69,7 @@ pub(crate) struct CliArguments {
     /// If a command needs another component, vtctl finds it in the node's flags: --storageNode on vtinsert and vtselect,
     /// --selectNode on vtstorage. This requires the "admin" permission if authentication is on.
     #[arg(long, default_value = "127.0.0.1:10491", value_delimiter = ',', value_name = "ADDR")]
+    #[arg(value_parser = crate::connection::without_credentials)]
     pub(crate) addr: Vec<String>,
     /// Print the response as JSON
     #[arg(long)]

@@ -24,6 +24,7 @@ use hyper::body::Bytes;
 use parking_lot::Mutex;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use reqwest::{Body, Method, Request};
+use std::convert::Infallible;
 use std::error::Error;
 use std::ffi::OsStr;
 use std::io;
@@ -158,6 +159,14 @@ impl ConnectionConfig {
             _ => Ok(Credentials::Anonymous),
         }
     }
+}
+
+/// Removes `user:password@` from an address. It is never used for authentication, and messages quote the address.
+pub(crate) fn without_credentials(addr: &str) -> Result<String, Infallible> {
+    let (scheme, rest) = addr.split_at(addr.find("://").map_or(0, |end| end + "://".len()));
+    let authority = rest.split('/').next().unwrap_or_default();
+    let (_, rest) = rest.split_at(authority.rfind('@').map_or(0, |end| end + 1));
+    Ok(format!("{scheme}{rest}"))
 }
 
 /// Returns the URL of a request to a node. `is_tls` selects the scheme of an address that has none.
@@ -444,6 +453,13 @@ mod tests {
 
     fn target(addr: &str, is_tls: bool) -> Result<String, ConnectionError> {
         target_url(addr, "/a?b=c", is_tls).map(String::from)
+    }
+
+    #[test]
+    fn credentials_are_removed_from_addresses() {
+        assert_eq!(without_credentials("http://u:p@w@n1:7/a@b").unwrap(), "http://n1:7/a@b");
+        assert_eq!(without_credentials("u:pw@n1:7").unwrap(), "n1:7");
+        assert_eq!(without_credentials("n1:7").unwrap(), "n1:7");
     }
 
     #[test]

@@ -118,6 +118,10 @@ impl HttpEndpoint {
                     Duration::ZERO,
                 )
             }
+            // These concern the credentials or the route, not the body. A forward proxy may have sent them.
+            401 | 403..=405 | 407 | 408 | 421 => {
+                PostOutcome::Retry(format!("{}; {advice}", response_text()), Duration::ZERO)
+            }
             413 => PostOutcome::Rejected(format!("{}; {BODY_LIMIT_ADVICE}", response_text())),
             429 | 500.. => PostOutcome::Retry(response_text(), delay.unwrap_or_default().min(MAX_RETRY_AFTER)),
             _ => PostOutcome::Rejected(response_text()),

@@ -239,7 +239,7 @@ async fn retry_after_header_sets_the_delay() {
 }
 
 #[tokio::test]
-async fn samples_stay_queued_after_a_redirect_or_a_sign_in_page() {
+async fn samples_stay_queued_unless_their_content_is_rejected() {
     use axum::response::Html;
 
     let redirect =
@@ -258,11 +258,13 @@ async fn samples_stay_queued_after_a_redirect_or_a_sign_in_page() {
         let sender = RemoteWriteSender::new(&url, RemoteWriteRules::default(), queue.clone()).unwrap();
         sender.send(Bytes::new()).await
     };
-    for path in ["301", "302", "303", "307", "308", "page"] {
+    let refusals = ["401", "403", "404", "405", "407", "408", "421"];
+    for path in ["301", "302", "303", "307", "308", "page"].into_iter().chain(refusals) {
         let outcome = send(path).await;
         let is_explained = matches!(&outcome, PostOutcome::Retry(error, _) if error.contains("--remoteWrite.url"));
         assert!(is_explained, "{path}: {outcome:?}");
     }
+    assert!(matches!(send("400").await, PostOutcome::Rejected(_)));
     assert_eq!(send("ok").await, PostOutcome::Accepted);
 }
 
