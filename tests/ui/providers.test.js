@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import { assertAccessible, openBrowser, openUserMenu } from './support/browser.js';
+import { assertAccessible, openBrowser, openUserMenu, waitUntilStable } from './support/browser.js';
 import { Provider, encoded, newKey, signed } from './support/provider.js';
 import { startServer } from './support/server.js';
 
@@ -133,6 +133,8 @@ async function signInAtProvider(page, name) {
 
 /** @param {Page} page */
 async function signOut(page) {
+  // A request that the page still has in flight would be refused, and add a line to the audit log.
+  await waitUntilStable(page);
   await openUserMenu(page);
   await page.getByText('Sign out').click();
   await page.getByRole('dialog', { name: 'Sign in' }).waitFor();
