@@ -109,7 +109,7 @@ impl HttpEndpoint {
                 Duration::ZERO,
             ),
             200..300 => PostOutcome::Accepted,
-            300..400 => {
+            300..=399 => {
                 let location = response.headers().get("location").and_then(|value| value.to_str().ok());
                 // The query of a sign-in page holds session state.
                 let target = redact_secrets(location.and_then(|url| url.split('?').next()).unwrap_or_default());
