@@ -35,8 +35,7 @@ export function senderWarnings({ senders }) {
 function caveats({ error, rejections }) {
   const texts = [];
   if (error !== null) texts.push(`Stored spans cannot be read, so only rejections are shown: ${error}`);
-  if (rejections.reporting_nodes === 0)
-    texts.push('Rejections are unknown: no insert node is reporting. The nodes may be down.');
+  if (rejections.reporting_nodes === 0) texts.push('Rejections are unknown: no insert node is reporting. The nodes may be down.');
   else if (rejections.silent_nodes > 0)
     texts.push(`Rejections may be incomplete: ${pluralize(rejections.silent_nodes, 'insert node')} stopped reporting in the last hour.`);
   if (rejections.is_truncated) texts.push('There are too many kinds of rejections to keep, so older ones may be missing.');
