@@ -18,7 +18,7 @@ pub use operation::{operation, route, statement};
 pub use outcome::{Outcome, failed_filter, is_failed, status_filter};
 pub use peer::{destination, peer};
 
-use super::{Column, ColumnAccess, ComputedColumn, SpanField};
+use super::{Column, ColumnAccess, ComputedColumn, SpanExpr, SpanField};
 use common_model::span::SpanKind;
 use std::sync::LazyLock;
 
@@ -67,8 +67,16 @@ impl DerivedField {
 
     pub fn computed(self) -> ComputedColumn {
         static COLUMNS: LazyLock<[ComputedColumn; 4]> =
-            LazyLock::new(|| DerivedField::ALL.map(|field| ComputedColumn::built_in(field.name())));
+            LazyLock::new(|| DerivedField::ALL.map(|field| ComputedColumn::new(field.name(), field.expression())));
         COLUMNS[self as usize].clone()
+    }
+
+    /// The name selects the evaluation, so only nodes that do not know it need an expression.
+    fn expression(self) -> SpanExpr {
+        match self {
+            Self::Peer | Self::Error | Self::Operation => SpanExpr::Any(Vec::new()),
+            Self::Outcome => outcome::expression(),
+        }
     }
 
     pub fn value(self, span: &dyn ColumnAccess) -> Option<String> {

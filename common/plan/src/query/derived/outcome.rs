@@ -8,7 +8,7 @@ use super::DerivedField;
 use super::error::{ERROR_TYPE_KEY, GRPC_CODES, GRPC_STATUS_KEYS, HTTP_STATUS_KEYS, MICROMETER_OUTCOME_KEY, NO_VALUE};
 use crate::query::eval::{self, ColumnValue, CompiledFilter};
 use crate::query::text_filter::TextFilter;
-use crate::query::{Column, ColumnAccess, Predicate, SpanField, SpanFilter, TextMatch};
+use crate::query::{Column, ColumnAccess, Predicate, SpanExpr, SpanField, SpanFilter, TextMatch};
 use common_model::span::StatusCode;
 use std::sync::LazyLock;
 
@@ -114,6 +114,20 @@ pub(super) fn inputs() -> Vec<Column> {
     keys.map(Column::span).collect()
 }
 
+/// Returns the expression for a federation member that does not know the field. The protocol does not reveal such a
+/// member, and without an expression it would silently report no failures.
+pub(super) fn expression() -> SpanExpr {
+    let name = |outcome: Outcome| SpanExpr::Value(outcome.name().into());
+    let when = |condition: SpanFilter, outcome: Outcome| SpanExpr::When(Box::new((condition, name(outcome))));
+    SpanExpr::First(vec![
+        when(has_failed(), Outcome::Failed),
+        when(is_rejected(), Outcome::Refused),
+        name(Outcome::Ok),
+        // This is never reached. But it evaluates a column only for spans that have one of its attributes.
+        Column::service().into(),
+    ])
+}
+
 fn has_failed() -> SpanFilter {
     let error_type = |predicate: Predicate| SpanFilter::Test(Column::span(ERROR_TYPE_KEY), predicate);
     let is_placeholder = Predicate::Text(TextMatch::In(vec!["".into(), NO_VALUE.into()]));
@@ -176,6 +190,7 @@ fn one_of(texts: impl IntoIterator<Item = impl Into<String>>) -> TextFilter {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::query::ComputedColumn;
     use common_model::span::{Resource, SERVICE_NAME, Span};
     use common_model::value::{AttrValue, Attribute};
 
@@ -192,6 +207,8 @@ mod tests {
             ..Span::default()
         };
         assert_eq!(Outcome::of(&span), expected, "{attributes:?}");
+        let by_expression = ComputedColumn::new("unknown", expression());
+        assert_eq!(by_expression.evaluate(&span), Some(expected.name().into()));
         for outcome in Outcome::ALL {
             for filter in [outcome.filter(), Outcome::scan_filter(&[outcome])] {
                 assert_eq!(eval::matches(&filter.compile().unwrap(), &span), outcome == expected);
