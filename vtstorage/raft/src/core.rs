@@ -210,6 +210,8 @@ pub(crate) struct ClusterCore {
     pub(crate) peers: Arc<dyn PeerConnector>,
     pub(crate) router: Arc<PeerRouter>,
     pub(crate) store: Arc<dyn LocalStore>,
+    /// The newest day that had spans when the process started.
+    pub(crate) newest_day_at_start: Date,
     pub(crate) lease: ReadLease,
     pub(crate) grantor: LeaseGrantor,
     pub(crate) live_nodes: LiveNodes,

@@ -106,6 +106,7 @@ impl ClusterNode {
             proposer,
             peers,
             router,
+            newest_day_at_start: params.store.newest_day(),
             store: params.store,
             lease: Default::default(),
             grantor: Default::default(),

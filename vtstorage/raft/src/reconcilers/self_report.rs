@@ -1,7 +1,7 @@
 //! Loops that run on every member: they renew its read lease, and report changes to its details to the cluster.
 
 use crate::boot_instant::BootInstant;
-use crate::core::{ClusterCore, LocalStore};
+use crate::core::ClusterCore;
 use crate::peer::{LeaseOutcome, LeaseReply, LeaseRequest, NodeDates, Peer, PeerError};
 use crate::propose::{ProposeError, member_addr};
 use crate::reconcilers::other_members;
@@ -148,7 +148,7 @@ pub(crate) fn lease_request(core: &ClusterCore) -> LeaseRequest {
         level: FeatureLevel::NEWEST,
         weight: core.info.weight,
         prepared_readers: core.store.prepared_readers(),
-        dates: node_dates(&*core.store),
+        dates: node_dates(core),
         report: HeartbeatReport {
             // Count as corrupt, so as not to appear healthy, while a rollback is unreported, a split-brain branch is
             // not imported yet, or reads are rejected because of an erasure.
@@ -166,12 +166,18 @@ pub(crate) fn lease_request(core: &ClusterCore) -> LeaseRequest {
     }
 }
 
-fn node_dates(store: &dyn LocalStore) -> NodeDates {
-    let today = store.today();
+fn node_dates(core: &ClusterCore) -> NodeDates {
+    let today = core.store.today();
+    // A new cluster takes its first reference date from the stored spans. It accepts writes a moment earlier, and if
+    // these are old, as in an import, they must not hold the date back.
+    let newest_day = match core.state().and_then(|state| state.today) {
+        Some(_) => core.store.newest_day(),
+        None => core.newest_day_at_start,
+    };
     NodeDates {
         today,
-        newest_day: store.newest_day(),
-        has_spans_of_today: store.has_spans_on(today),
+        newest_day,
+        has_spans_of_today: core.store.has_spans_on(today),
     }
 }
 

@@ -63,6 +63,8 @@ pub(super) struct FakeStore {
     pub(super) first_day: AtomicU32,
     /// Number of days that its clock is ahead of [`TODAY`].
     pub(super) days_ahead: AtomicU32,
+    /// Replaces [`TODAY`] as the newest day that has spans.
+    pub(super) newest_day: Mutex<Option<Date>>,
 }
 
 pub(super) const TODAY: Date = Date(20_000);
@@ -101,7 +103,7 @@ impl LocalStore for FakeStore {
     }
 
     fn newest_day(&self) -> Date {
-        TODAY
+        self.newest_day.lock().unwrap_or(TODAY)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::harness::{RaftTestCluster, TODAY, TestBackend, wait_for_state};
 use common_cluster::{ClusterCommand, ClusterState, PendingChange, ResolvedFlags};
+use common_model::date::Date;
 use std::sync::atomic::Ordering;
 
 const DAY_SECONDS: u64 = 86_400;
@@ -81,4 +82,18 @@ async fn a_leader_with_a_wrong_clock_does_not_delete_for_all() {
     }
     let state = wait_for_state(cluster.node(leader), |state| state.today != Some(TODAY)).await;
     assert_eq!((state.today, state.oldest_day), (Some(TODAY + 1), TODAY + 1 - 8));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_spans_from_before_the_start_decide_the_first_reference_date() {
+    for (at_start, expected) in [(Date::MIN, TODAY), (TODAY - 5, TODAY - 5)] {
+        let mut cluster = RaftTestCluster::new(TestBackend::Memory, 2, 2);
+        for index in 0..2 {
+            *cluster.hosts[index].store.newest_day.lock() = Some(at_start);
+            cluster.start(index).await;
+            *cluster.hosts[index].store.newest_day.lock() = Some(TODAY - 2);
+        }
+        let state = wait_for_state(cluster.node(0), |state| state.today.is_some()).await;
+        assert_eq!(state.today, Some(expected));
+    }
 }
