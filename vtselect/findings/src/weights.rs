@@ -6,7 +6,7 @@ use super::SpanOperation;
 use super::reader::{AnalysisReader, count, failed, group_by, group_number};
 use super::time_steps::TimeSteps;
 use common_model::ids::TraceId;
-use common_model::span::sampling::{RateSource, SamplingRules};
+use common_model::span::sampling::{RateSource, SamplingRules, SamplingSigns};
 use common_model::span::weight::{self, MAX_WEIGHT};
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
@@ -29,10 +29,14 @@ impl WeightKeys {
     /// Returns `None` if all spans that `reader` has counted so far have weight 1.
     pub(super) fn for_reader(reader: &AnalysisReader<'_>) -> Option<Self> {
         let context = reader.context;
-        let rules = context
+        let caveats = context.caveats();
+        let mut rules = context
             .sampling_rules()
-            .filter(|_| context.caveats().has_estimate(Estimate::Sampled))
+            .filter(|_| caveats.has_estimate(Estimate::Sampled))
             .cloned();
+        if caveats.sampling_signs().contains(SamplingSigns::UNCONFIRMED_WEIGHT) {
+            rules = rules.map(|rules| rules.with_confirmed_weights(caveats.trace_state_weights().roots));
+        }
         let mut keys = vec![group_by(Column::weight())];
         for input in rules.iter().flat_map(SamplingRules::readers) {
             if input.applied_sources().next().is_none() {
@@ -48,7 +52,7 @@ impl WeightKeys {
             let column = input_column(&input.input);
             keys.push(GroupKey { column, bucket });
         }
-        (rules.is_some() || context.caveats().has_estimate(Estimate::Downsampled)).then_some(Self { keys, rules })
+        (rules.is_some() || caveats.has_estimate(Estimate::Downsampled)).then_some(Self { keys, rules })
     }
 
     /// Keeps the random values, for a query that has a group per trace anyway.
@@ -80,6 +84,10 @@ impl WeightKeys {
         };
         let inputs = rules.readers().iter();
         let rates = rules.read(inputs.map(|input| input.applied_sources().next().and_then(|_| values.next()?)));
+        let signs = rules.weight(&rates, trace).signs;
+        if signs.contains(SamplingSigns::UNCONFIRMED_WEIGHT) {
+            return downsampling;
+        }
         let (sampling, _) = rates.adjusted_count(rules.settings().max_weight, trace);
         (downsampling * sampling).min(MAX_WEIGHT.into())
     }

@@ -2,8 +2,8 @@
 
 use super::{Caveat, CaveatReason, Estimate, QueryError};
 use common_model::ids::TraceId;
-use common_model::span::sampling::SamplingSigns;
-use parking_lot::Mutex;
+use common_model::span::sampling::{SamplingSigns, SamplingWeight, TraceStateWeights};
+use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -26,6 +26,7 @@ struct CaveatState {
     causes: Mutex<Vec<String>>,
     estimates: AtomicU32,
     sampling_signs: AtomicU32,
+    trace_state_weights: RwLock<TraceStateWeights>,
     /// The number of stored spans of each truncated trace.
     truncated_traces: Mutex<BTreeMap<TraceId, u64>>,
     added: Mutex<Vec<Caveat>>,
@@ -127,6 +128,7 @@ impl QueryCaveats {
         }
         set_bits(&self.0.estimates, other.0.estimates.load(Ordering::Acquire));
         self.add_sampling_signs(other.sampling_signs());
+        self.add_trace_state_weights(other.trace_state_weights());
     }
 
     pub fn add_estimate_if(&self, estimate: Estimate, applies: bool) {
@@ -146,6 +148,31 @@ impl QueryCaveats {
 
     pub fn sampling_signs(&self) -> SamplingSigns {
         SamplingSigns(self.0.sampling_signs.load(Ordering::Acquire))
+    }
+
+    /// Records the weight of a span if it comes from the trace state. Its signs must include that of its position.
+    pub fn record_weight(&self, SamplingWeight { weight, signs }: SamplingWeight) {
+        if !signs.has_trace_state_weight() {
+            return;
+        }
+        // Threads call this for every span, so it only writes the first time.
+        let weights = &self.0.trace_state_weights;
+        if signs.has_inherited_weight() {
+            if !weights.read().inherited.contains(&weight) {
+                weights.write().inherited.insert(weight);
+            }
+        } else if !weights.read().roots.contains(&weight) {
+            weights.write().roots.insert(weight);
+        }
+    }
+
+    pub fn add_trace_state_weights(&self, weights: TraceStateWeights) {
+        self.0.trace_state_weights.write().merge(weights);
+    }
+
+    /// Returns the weights of the counted spans, and of some other spans in the same partitions.
+    pub fn trace_state_weights(&self) -> TraceStateWeights {
+        self.0.trace_state_weights.read().clone()
     }
 
     /// Records that a trace with so many stored spans was cut short, or evaluated inexactly. This does not make the

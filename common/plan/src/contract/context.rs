@@ -433,6 +433,7 @@ impl QueryContext {
         self.caveats().add_estimate_if(Estimate::Downsampled, downsampling > 1);
         self.caveats().add_estimate_if(Estimate::Sampled, sampling.weight > 1);
         self.caveats().add_sampling_signs(sampling.signs);
+        self.caveats().record_weight(sampling);
         weight::combine(downsampling, sampling.weight)
     }
 

@@ -41,7 +41,7 @@ pub fn row_weight(rules: &SamplingRules, value: impl Fn(usize) -> Option<AttrVal
     } else {
         None
     };
-    rates
-        .weight(rules.settings().max_weight, &trace.unwrap_or_default())
+    rules
+        .weight(&rates, &trace.unwrap_or_default())
         .with_position(value(PARENT_ID).is_none())
 }

@@ -116,6 +116,9 @@ fn sampling_to_proto(rules: &SamplingRules) -> proto::SamplingSettings {
     proto::SamplingSettings {
         sources: settings.sources.iter().map(ToString::to_string).collect(),
         max_weight: settings.max_weight,
+        confirmed: rules.confirmed_weights().map(|weights| proto::ConfirmedWeights {
+            weights: weights.iter().copied().collect(),
+        }),
     }
 }
 
@@ -127,8 +130,11 @@ fn sampling_from_proto(settings: Option<&proto::SamplingSettings>) -> Result<Opt
             "this storage node cannot apply --search.samplingSources: {error}"
         ))
     })?;
-    let settings = SamplingSettings::new(sources, settings.max_weight);
-    Ok(Some(SamplingRules::new(settings)))
+    let rules = SamplingRules::new(SamplingSettings::new(sources, settings.max_weight));
+    Ok(Some(match &settings.confirmed {
+        Some(confirmed) => rules.with_confirmed_weights(confirmed.weights.iter().copied().collect()),
+        None => rules,
+    }))
 }
 
 /// Converts an extent to its message, which the protobuf files call `Scope`.

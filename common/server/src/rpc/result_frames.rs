@@ -7,7 +7,7 @@ use bytes::Bytes;
 use common_cluster::NodeResponsePart;
 use common_model::ids::TraceId;
 use common_model::otlp::ResourceCache;
-use common_model::span::sampling::SamplingSigns;
+use common_model::span::sampling::{SamplingSigns, TraceStateWeights};
 use common_plan::contract::{
     Caveat, CaveatReason, Estimate, ObjectStorageCost, QueryCaveats, QueryContext, QueryError,
 };
@@ -56,6 +56,9 @@ pub fn write_caveats(caveats: &QueryCaveats, end: &mut AnswerEnd) {
     end.thinned = caveats.has_estimate(Estimate::Downsampled);
     end.sampled = caveats.has_estimate(Estimate::Sampled);
     end.sampling_signs = caveats.sampling_signs().0;
+    let weights = caveats.trace_state_weights();
+    end.root_weights.extend(weights.roots);
+    end.inherited_weights.extend(weights.inherited);
     // Select nodes of 0.7.0 add a warning unless these two are set.
     end.reads_sampling_settings = true;
     end.reads_matches_overlap = true;
@@ -76,6 +79,10 @@ fn read_caveats(end: &AnswerEnd, context: &QueryContext) -> Result<(), QueryErro
     caveats.add_estimate_if(Estimate::Downsampled, end.thinned);
     caveats.add_estimate_if(Estimate::Sampled, end.sampled);
     caveats.add_sampling_signs(SamplingSigns(end.sampling_signs));
+    caveats.add_trace_state_weights(TraceStateWeights {
+        roots: end.root_weights.iter().copied().collect(),
+        inherited: end.inherited_weights.iter().copied().collect(),
+    });
     caveats.add_cause(&end.partial_cause);
     for truncated in &end.truncated_traces {
         let id = <[u8; 16]>::try_from(&truncated.trace_id[..]);

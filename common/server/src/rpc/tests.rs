@@ -10,7 +10,7 @@ use bytes::Bytes;
 use common_cluster::*;
 use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, TenantId};
-use common_model::span::sampling::{SamplingRules, SamplingSettings, SamplingSigns};
+use common_model::span::sampling::{SamplingRules, SamplingSettings, SamplingSigns, TraceStateWeights};
 use common_plan::contract::{PlanHints, PlanOptions, QueryContext, QueryError, QueryMemoryPool, WriteError};
 use common_plan::query::{QueryPlan, QueryResult};
 use common_plan::wire::WireSchema;
@@ -424,12 +424,32 @@ fn a_storage_node_applies_the_sampling_settings_of_its_caller() {
     assert_eq!(received(&request), Some(settings));
     request.sampling = None;
     assert_eq!(received(&request), None);
+
+    // An empty set confirms no weight, and differs from no set.
+    for weights in [Vec::new(), vec![4, 16]] {
+        let rules = SamplingRules::default().with_confirmed_weights(weights.into_iter().collect());
+        let context = QueryContext::unlimited().with_options(PlanOptions {
+            sampling: Some(rules.clone()),
+            ..PlanOptions::default()
+        });
+        let request = messages::query_to_proto(&query, WireSchema::V5, &context).unwrap();
+        let (_, _, context) = messages::query_from_proto(&request, &memory).unwrap();
+        assert_eq!(
+            context.sampling_rules().unwrap().confirmed_weights(),
+            rules.confirmed_weights()
+        );
+    }
 }
 
 #[test]
 fn the_end_of_a_result_has_its_sampling_signs() {
     let sender = QueryContext::unlimited();
     sender.caveats().add_sampling_signs(SamplingSigns::ABOVE_MAX_WEIGHT);
+    let weights = TraceStateWeights {
+        roots: [4].into(),
+        inherited: [4, 16].into(),
+    };
+    sender.caveats().add_trace_state_weights(weights.clone());
     let mut end = proto::AnswerEnd::default();
     result_frames::write_caveats(sender.caveats(), &mut end);
     // A select node of 0.7.0 would otherwise add warnings.
@@ -442,6 +462,7 @@ fn the_end_of_a_result_has_its_sampling_signs() {
     let mut assembler = ResultAssembler::new(receiver.clone(), Arc::default(), WireSchema::V5);
     assert!(assembler.add(frame).is_ok());
     assert_eq!(receiver.caveats().sampling_signs(), SamplingSigns::ABOVE_MAX_WEIGHT);
+    assert_eq!(receiver.caveats().trace_state_weights(), weights);
 }
 
 /// Checks that messages are encoded as in earlier releases. Their definitions are compared with the files in

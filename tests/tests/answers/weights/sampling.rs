@@ -8,12 +8,12 @@ use super::{
 use crate::open_engine;
 use common_memory_store::MemoryStore;
 use common_model::ids::{SpanId, TraceId};
-use common_model::span::Span;
 use common_model::span::weight::WEIGHT_KEY;
+use common_model::span::{Span, SpanKind};
 use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use common_model::value::Attribute;
 use std::sync::Arc;
-use tests::contract_suite::StoreUnderTest;
+use tests::contract_suite::{Random, StoreUnderTest};
 use vtselect::SelectConfig;
 
 fn memory_store() -> StoreUnderTest {
@@ -125,5 +125,79 @@ async fn span_metrics_count_what_a_sample_represents_unless_the_flag_is_set() {
             let (lines, _) = get(&router, &format!("/select/tempo/api/metrics/query?{range}&q={query}")).await;
             assert_eq!(lines[0]["series"][0]["value"].as_f64(), Some(expected), "{lines:?}");
         }
+    }
+}
+
+/// Returns the spans of a request in which `shop` calls `cart`, starting with the root. They end 1 ms after `start`.
+fn request(number: u64, trace_state: &str, start: u64) -> [Span; 3] {
+    let span = |id: u8, service_name: &str, kind| Span {
+        // Consistent with every threshold.
+        trace_id: TraceId((u128::from(number) << 64 | u128::from(u64::MAX)).to_be_bytes()),
+        span_id: SpanId([id; 8]),
+        parent_span_id: (id > 1).then(|| SpanId([id - 1; 8])),
+        trace_state: trace_state.into(),
+        kind,
+        start: UnixNanos(start),
+        end: UnixNanos(start + SECOND / 1_000),
+        resource: service(service_name),
+        ..Span::default()
+    };
+    [
+        span(1, "shop", SpanKind::SERVER),
+        span(2, "shop", SpanKind::CLIENT),
+        span(3, "cart", SpanKind::SERVER),
+    ]
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_weight_applies_once_a_root_span_has_it() {
+    const RATES: [(&str, u32); 5] = [
+        ("", 1),
+        ("ot=th:8", 2),
+        ("ot=th:c", 4),
+        ("ot=th:ff;rv:ffffffffffffff", 256),
+        ("ot=th:fff8", 8_192),
+    ];
+    let noon = midnight() + NANOS_PER_DAY / 2;
+    let mut random = Random::new(1);
+    let mut roots = Vec::new();
+    let mut children = Vec::new();
+    let mut weights = Vec::new();
+    for number in 0..20 {
+        let (trace_state, weight) = RATES[number as usize % RATES.len()];
+        let [root, client, server] = request(number + 1, trace_state, noon + SECOND + random.below(300 * SECOND));
+        roots.push(root);
+        children.extend([client, server]);
+        weights.push(weight);
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open_engine(directory.path(), &[]);
+    let memory = Arc::new(MemoryStore::new());
+    let mut batch = children;
+    // The roots of the rates arrive one by one.
+    for (arrived, next_root) in roots.into_iter().enumerate().take(RATES.len() + 1) {
+        let confirmed = &weights[..arrived];
+        let applied = |weight: &u32| if confirmed.contains(weight) { *weight } else { 1 };
+        let expected: u32 = weights.iter().map(applied).sum();
+        for store in [
+            suite_store(&engine),
+            StoreUnderTest::new(memory.clone(), memory.clone()),
+        ] {
+            let router = router(store, &batch).await;
+            for selector in [
+                "traces_spanmetrics_calls_total{service='cart'}",
+                "traces_service_graph_request_total{client='shop',server='cart'}",
+            ] {
+                let query = url_encode(&format!("sum(increase({selector}[1h]))"));
+                let time = noon / SECOND + 600;
+                let path = format!("/select/prometheus/api/v1/query?time={time}&query={query}");
+                let (lines, _) = get(&router, &path).await;
+                let found = &lines[0]["data"]["result"][0]["value"][1];
+                assert_eq!(*found, expected.to_string(), "{selector} with {arrived} roots");
+                let has_warning = lines[0]["warnings"].to_string().contains("no root span");
+                assert_eq!(has_warning, arrived < RATES.len(), "{selector} with {arrived} roots");
+            }
+        }
+        batch = vec![next_root];
     }
 }

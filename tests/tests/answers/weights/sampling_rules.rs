@@ -12,7 +12,8 @@ use serde_json::Value;
 use tower::ServiceExt as _;
 use vtselect::SelectConfig;
 
-/// Returns one trace for each way to record a rate. It has a root and a child with the same name.
+/// Returns one trace for each way to record a rate. It has a first span and a child with the same name. The first span
+/// is a root, unless the name says that it was called.
 fn spans(start: u64) -> Vec<Span> {
     let rate = |key: &str, value: f64| vec![Attribute::new(key, value)];
     let jaeger = vec![
@@ -31,6 +32,8 @@ fn spans(start: u64) -> Vec<Span> {
         ("inherited", "ot=th:fffff", Vec::new(), Vec::new()),
         ("forged", "ot=th:fffff;rv:ffffffffffffff", Vec::new(), Vec::new()),
         ("consistent", "ot=th:ff", Vec::new(), Vec::new()),
+        ("called_at_own_rate", "ot=th:ff", Vec::new(), Vec::new()),
+        ("called_at_other_rate", "ot=th:f", Vec::new(), Vec::new()),
         (
             "resampled",
             "ot=th:0",
@@ -47,6 +50,7 @@ fn spans(start: u64) -> Vec<Span> {
         let root = Span {
             trace_id: TraceId(((0xff << 48) + number).to_be_bytes()),
             span_id: SpanId([1; 8]),
+            parent_span_id: name.starts_with("called").then_some(SpanId([9; 8])),
             name: name.into(),
             trace_state: trace_state.into(),
             start: UnixNanos(start + SECOND),
@@ -144,6 +148,8 @@ async fn doubtful_rates_cause_a_warning_by_default() {
         ("inherited", 2, Some("randomness")),
         ("forged", 2, Some("--search.maxSamplingWeight")),
         ("consistent", 512, None),
+        ("called_at_own_rate", 512, None),
+        ("called_at_other_rate", 2, Some("no root span")),
         ("resampled", 40, None),
         ("root", 21, Some("only root spans")),
     ];
@@ -167,4 +173,13 @@ async fn the_flags_choose_the_sources_and_the_largest_weight() {
         ("resampled", 2, Some("(one-in:SampleRate)")),
     ];
     check(config, &expected).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unchecked_thresholds_need_no_root_span() {
+    let config = SelectConfig {
+        search_sampling_sources: vec!["tracestate-unchecked".parse().unwrap()],
+        ..SelectConfig::default()
+    };
+    check(config, &[("called_at_other_rate", 32, None)]).await;
 }

@@ -54,6 +54,10 @@ impl RowLayout {
         self.has_weights = true;
     }
 
+    pub fn has_sampling_weights(&self) -> bool {
+        self.first_sampling_column.is_some()
+    }
+
     /// Returns the number of spans that each row of `part` represents. Empty if all weights are 1, or if weights were
     /// not requested. If sampling weights apply, also sets the estimate flags of `context`.
     pub fn weights(&self, part: &ResultRowBatch, context: &QueryContext) -> Vec<u32> {

@@ -12,6 +12,7 @@ mod downsampling_client;
 mod duplicate_calls;
 pub mod federation;
 mod genai_columns;
+mod inherited_weights;
 mod language;
 mod memory_size;
 mod messages;

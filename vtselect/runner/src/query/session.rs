@@ -7,6 +7,7 @@ use super::concurrency::PlanConcurrency;
 use super::downsampling_client::DownsamplingClient;
 use super::duplicate_calls::DuplicateLookup;
 use super::federation::{MemberCall, MemberEndpoint, UnionSource};
+use super::inherited_weights::needs_confirmation;
 use crate::http::ResponseRenderer;
 use common_model::ids::{TenantId, TraceId};
 use common_model::span::sampling::SamplingRules;
@@ -20,7 +21,7 @@ use common_plan::query::{QueryPlan, QueryResult, QueryShape, ScanStats};
 use common_plan::schedule::QueryThreadPool;
 use common_server::running_queries::RunningQueryGuard;
 use common_server::tenancy::{MemberSelection, QueryScope};
-use futures::TryStreamExt as _;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use metrics::counter;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -319,6 +320,10 @@ impl QuerySession {
         plan: QueryPlan,
     ) -> Result<QueryResultStream, QueryError> {
         let parts = match self.complete_genai_columns(plan).await {
+            Ok(plan) if needs_confirmation(&plan, &context) => {
+                let result = Box::pin(self.collect_confirmed(plan, context)).await;
+                result.map(|result| stream::iter([Ok(result)]).boxed())
+            }
             Ok(plan) => self.source_for(&plan).query(plan, context).await,
             Err(error) => Err(error),
         };
@@ -370,8 +375,16 @@ impl QuerySession {
 
     /// Runs a plan as it is.
     pub(super) async fn collect(&self, plan: QueryPlan, hints: PlanHints) -> Result<QueryResult, QueryError> {
+        let context = self.plan_context(hints);
+        let run = async {
+            if needs_confirmation(&plan, &context) {
+                Box::pin(self.collect_confirmed(plan, context)).await
+            } else {
+                collect(self.source_for(&plan), plan, context).await
+            }
+        };
         tokio::select! {
-            result = collect(self.source_for(&plan), plan, self.plan_context(hints)) => result,
+            result = run => result,
             error = self.context.ended() => Err(error),
         }
     }

@@ -436,9 +436,15 @@ impl PipelineInput<'_> {
                 computed_columns.push(field.computed());
             }
         }
+        let weighing = if layout.has_sampling_weights() {
+            let session = self.engine.session();
+            self.engine.wait(session.context_for_weighing(&self.planned.plan))?
+        } else {
+            self.context.query.clone()
+        };
         self.for_each_row_batch(&mut |part| {
             let mut account = MemoryReservation::for_component(&self.context.query, "a block of rows");
-            let weights = layout.weights(&part, &self.context.query);
+            let weights = layout.weights(&part, &weighing);
             let mut rows = match part {
                 ResultRowBatch::Spans(spans) if !computed_columns.is_empty() => {
                     let mut rows = span_rows(&spans, &mut streams);

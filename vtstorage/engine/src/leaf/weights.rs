@@ -7,7 +7,7 @@ mod sampling;
 mod tests;
 
 use super::query::LeafQuery;
-use common_model::span::sampling::SamplingSigns;
+use common_model::span::sampling::{SamplingSigns, SamplingWeight};
 use common_model::span::weight;
 use common_plan::contract::{Estimate, QueryContext};
 use common_plan::query::Column;
@@ -72,10 +72,24 @@ impl RowWeight {
         }
     }
 
-    /// Returns the weight that a query applies to a row that was read with its sampling weight.
-    pub(super) fn for_query(self, extrapolates: bool) -> Self {
-        if extrapolates {
-            return self;
+    fn sampling_weight(self) -> SamplingWeight {
+        SamplingWeight {
+            weight: self.sampling,
+            signs: self.signs,
+        }
+    }
+
+    /// Returns the weight that a query applies to a series of a rollup, and reports it to the query. The signs must
+    /// include that of the position.
+    pub(super) fn for_query(self, context: &QueryContext) -> Self {
+        if let Some(rules) = context.sampling_rules() {
+            let confirmed = rules.confirm(self.sampling_weight());
+            context.caveats().record_weight(confirmed);
+            return Self {
+                sampling: confirmed.weight,
+                signs: confirmed.signs,
+                ..self
+            };
         }
         let mut weight = Self {
             downsampling: self.downsampling,
@@ -166,7 +180,7 @@ fn flag_unapplied_sampling(query: &LeafQuery, source: &mut dyn RowSource, rows: 
 }
 
 /// Records the [signs for the positions](SamplingSigns::with_position) of `rows`, of which `weighted` have a weight.
-/// Their other signs must be recorded already.
+/// Their other signs must be recorded already. Also records the weights that come from trace states.
 fn flag_positions(
     query: &LeafQuery,
     source: &mut dyn RowSource,
@@ -175,18 +189,25 @@ fn flag_positions(
 ) -> Result<(), StorageError> {
     let caveats = query.context.caveats();
     let sampled = || weighted.iter().filter(|(_, weight)| weight.sampling > 1);
-    // Usually the first source settles the warning, and the roots of the others are not read.
+    // Without weights from trace states, the first source usually settles the warning, and no other roots are read.
     let known = caveats.sampling_signs();
     let is_settled = !known.has_weights_only_on_roots()
+        && !sampled().any(|(_, weight)| weight.signs.has_trace_state_weight())
         && (known.contains(SamplingSigns::UNWEIGHTED_CHILD) || sampled().count() == rows.count() as usize);
     if is_settled || !query.context.extrapolates() {
         return Ok(());
     }
     let roots = source.root_rows(rows)?;
     let mut unweighted_children = rows.count().saturating_sub(roots.count());
+    // By position. Most rows have the weight of the previous one.
+    let mut previous = [SamplingWeight::ONE; 2];
     for (row, weight) in sampled() {
         let is_root = roots.contains(*row);
-        caveats.add_sampling_signs(weight.signs.with_position(is_root));
+        let weight = weight.sampling_weight().with_position(is_root);
+        if std::mem::replace(&mut previous[usize::from(is_root)], weight) != weight {
+            caveats.add_sampling_signs(weight.signs);
+            caveats.record_weight(weight);
+        }
         unweighted_children = unweighted_children.saturating_sub(u32::from(!is_root));
     }
     if unweighted_children > 0 {

@@ -204,7 +204,7 @@ impl RecordedRates {
         (self.applied.count.min(max_count), signs)
     }
 
-    pub fn weight(&self, max_weight: u32, trace: &TraceId) -> SamplingWeight {
+    pub(super) fn weight(&self, max_weight: u32, trace: &TraceId) -> SamplingWeight {
         let (count, mut signs) = self.adjusted_count(max_weight, trace);
         let weight = rounded_weight(count, trace);
         if weight > 1 {

@@ -3,10 +3,12 @@
 use super::rates::{RecordedRates, SamplingWeight};
 use super::signs::{SamplingSigns, known_sources};
 use super::source::{RateSource, SamplingSource};
+use crate::ids::TraceId;
 use crate::span::Span;
 use crate::span::weight::MAX_WEIGHT;
 use crate::value::{AttrValue, find_path};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
 pub const SAMPLER_TYPE_KEY: &str = "sampler.type";
@@ -16,11 +18,10 @@ pub const SAMPLER_PARAM_KEY: &str = "sampler.param";
 /// integer attribute accompanies it.
 const SOLARWINDS_MARKER_KEY: &str = "SampleSource";
 
-/// Allows sampling down to 0.01 %. It is also the most that one request counts if its caller forges both the threshold
-/// and the randomness.
+/// Allows sampling down to 0.01 %.
 pub const DEFAULT_MAX_SAMPLING_WEIGHT: u32 = 10_000;
 
-/// Everything that the sampling weight of a span depends on, besides the span.
+/// The flags that define sampling weights.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SamplingSettings {
     /// The first applied source with a valid value decides.
@@ -109,7 +110,11 @@ impl RateReader {
 
 /// Compiled [`SamplingSettings`]. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct SamplingRules(Arc<CompiledRules>);
+pub struct SamplingRules {
+    compiled: Arc<CompiledRules>,
+    /// If set, other weights from the trace state do not apply. Rollups store all weights, so this is no setting.
+    confirmed_weights: Option<Arc<BTreeSet<u32>>>,
+}
 
 #[derive(Debug)]
 struct CompiledRules {
@@ -138,15 +143,36 @@ impl SamplingRules {
                 }
             }
         }
-        Self(Arc::new(CompiledRules { settings, readers }))
+        Self {
+            compiled: Arc::new(CompiledRules { settings, readers }),
+            confirmed_weights: None,
+        }
+    }
+
+    /// True if weights from the trace state apply only if root spans [confirm](super::TraceStateWeights) them.
+    pub fn needs_confirmation(&self) -> bool {
+        let trusts_callers = SamplingSource::Applied(RateSource::UncheckedThreshold);
+        !self.settings().sources.contains(&trusts_callers)
+    }
+
+    #[must_use]
+    pub fn with_confirmed_weights(&self, weights: BTreeSet<u32>) -> Self {
+        Self {
+            compiled: self.compiled.clone(),
+            confirmed_weights: Some(Arc::new(weights)),
+        }
+    }
+
+    pub fn confirmed_weights(&self) -> Option<&BTreeSet<u32>> {
+        self.confirmed_weights.as_deref()
     }
 
     pub fn settings(&self) -> &SamplingSettings {
-        &self.0.settings
+        &self.compiled.settings
     }
 
     pub fn readers(&self) -> &[RateReader] {
-        &self.0.readers
+        &self.compiled.readers
     }
 
     /// Returns the rates of a span from its value for each of the [readers](Self::readers).
@@ -165,6 +191,24 @@ impl SamplingRules {
         rates
     }
 
+    /// Returns the weight of a span with these rates. It lacks the sign for the span's position.
+    pub fn weight(&self, rates: &RecordedRates, trace: &TraceId) -> SamplingWeight {
+        self.confirm(rates.weight(self.settings().max_weight, trace))
+    }
+
+    /// Replaces a weight that is not among the [confirmed ones](Self::with_confirmed_weights) with 1.
+    pub fn confirm(&self, sampling: SamplingWeight) -> SamplingWeight {
+        match self.confirmed_weights() {
+            Some(confirmed) if sampling.signs.has_trace_state_weight() && !confirmed.contains(&sampling.weight) => {
+                SamplingWeight {
+                    weight: 1,
+                    signs: sampling.signs.unconfirmed(),
+                }
+            }
+            _ => sampling,
+        }
+    }
+
     pub fn weigh(&self, span: &Span) -> SamplingWeight {
         let values = self.readers().iter().map(|reader| match &reader.input {
             RateInput::TraceState => (!span.trace_state.is_empty()).then(|| AttrValue::from(&*span.trace_state)),
@@ -174,8 +218,7 @@ impl SamplingRules {
             RateInput::Scope(key) => find_path(&span.scope.attributes, key).cloned(),
             RateInput::Resource(key) => find_path(&span.resource.attributes, key).cloned(),
         });
-        self.read(values)
-            .weight(self.settings().max_weight, &span.trace_id)
+        self.weight(&self.read(values), &span.trace_id)
             .with_position(span.parent_span_id.is_none())
     }
 }

@@ -56,6 +56,8 @@ impl SamplingSigns {
     pub const NONE: Self = Self(0);
     pub const INCONSISTENT_THRESHOLD: Self = Self(1);
     pub const ABOVE_MAX_WEIGHT: Self = Self(1 << 1);
+    /// A span counts once, because no root span [confirms](super::TraceStateWeights) its weight. Rollups never store this.
+    pub const UNCONFIRMED_WEIGHT: Self = Self(1 << 2);
     pub const UNWEIGHTED_CHILD: Self = Self(1 << 3);
     /// A span with a weight above 1 counts once, because the query does not extrapolate. Rollups never store this.
     pub const NOT_EXTRAPOLATED: Self = Self(1 << END_OF_SOURCE_BITS);
@@ -70,6 +72,7 @@ impl SamplingSigns {
     const WEIGHTED_MASK: u32 = 0b111 << 4;
     /// Each of the three signs above has a counterpart this many bits higher, which says that the span has a parent.
     const WEIGHTED_CHILD_SHIFT: u32 = 3;
+    const CHILD_WEIGHTED_BY_TRACE_STATE: Self = Self(Self::WEIGHTED_BY_TRACE_STATE.0 << Self::WEIGHTED_CHILD_SHIFT);
 
     /// Returns the sign of a span to which `source` gives a weight above 1.
     pub(super) fn weighted_by(source: &RateSource) -> Self {
@@ -94,6 +97,21 @@ impl SamplingSigns {
         } else {
             self | Self(weighted << Self::WEIGHTED_CHILD_SHIFT)
         }
+    }
+
+    pub fn has_trace_state_weight(self) -> bool {
+        self.contains(Self::WEIGHTED_BY_TRACE_STATE)
+    }
+
+    /// True if the trace state has given a weight to a span with a parent.
+    pub fn has_inherited_weight(self) -> bool {
+        self.contains(Self::CHILD_WEIGHTED_BY_TRACE_STATE)
+    }
+
+    /// Returns the signs of one span after it has lost the weight from its trace state.
+    pub(super) fn unconfirmed(self) -> Self {
+        let weighted = Self::WEIGHTED_BY_TRACE_STATE | Self::CHILD_WEIGHTED_BY_TRACE_STATE;
+        (Self(self.0 & !weighted.0) | Self::UNCONFIRMED_WEIGHT).with_position(!self.has_inherited_weight())
     }
 
     /// True if some kind of source has given weights, but so far to no span with a parent.
@@ -127,6 +145,11 @@ impl SamplingSigns {
                 only_roots_are_weighted,
                 "only root spans record a sampling rate, and the other spans count once (record it on every span, or \
                  remove its source from --search.samplingSources)",
+            ),
+            (
+                self.contains(Self::UNCONFIRMED_WEIGHT),
+                "some spans count once because no root span has the sampling rate in their trace state, so an outside \
+                 caller may have set it (to trust callers, use tracestate-unchecked in --search.samplingSources)",
             ),
             (
                 self.contains(Self::INCONSISTENT_THRESHOLD),

@@ -13,6 +13,7 @@ pub enum RateSource {
     /// OpenTelemetry's `ot=th:`. A large weight must be consistent with the trace's randomness.
     #[display("tracestate")]
     Threshold,
+    /// Trusts callers. It also turns off the [confirmation](super::TraceStateWeights) of the other trace state sources.
     #[display("tracestate-unchecked")]
     UncheckedThreshold,
     /// `ot=p:`, from an earlier draft of OpenTelemetry's specification.

@@ -20,7 +20,6 @@ pub(super) fn sampled_rows(
     if recorded.is_empty() {
         return Ok(Vec::new());
     }
-    let max_weight = rules.settings().max_weight;
     let mut needs_id = RowSet::empty(selected.row_count());
     let mut weights = Vec::with_capacity(recorded.len());
     for run in recorded.chunk_by(|a, b| a.1 == b.1) {
@@ -28,7 +27,7 @@ pub(super) fn sampled_rows(
         if rates.needs_trace_id() {
             run.iter().for_each(|(row, _)| needs_id.insert(*row));
         }
-        let weight = rates.weight(max_weight, &TraceId::default());
+        let weight = rules.weight(rates, &TraceId::default());
         weights.extend(run.iter().map(|(row, _)| (*row, weight)));
     }
     // Trace ids are expensive to read, and only fractional counts and large thresholds need them.
@@ -37,7 +36,7 @@ pub(super) fn sampled_rows(
         for ((row, rates), (_, weight)) in recorded.iter().zip(&mut weights) {
             while traces.next_if(|(_, rows)| rows.end <= *row).is_some() {}
             if let Some((trace, _)) = traces.peek().filter(|_| needs_id.contains(*row)) {
-                *weight = rates.weight(max_weight, trace);
+                *weight = rules.weight(rates, trace);
             }
         }
     }

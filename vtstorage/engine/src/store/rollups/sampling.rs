@@ -44,7 +44,8 @@ impl RollupSampling {
                 settings = ?rules.settings(),
                 "rebuilding the rollups: queries have changed --search.samplingSources or --search.maxSamplingWeight"
             );
-            chosen.rules = rules.clone();
+            // Without the confirmed weights of this query.
+            chosen.rules = SamplingRules::new(rules.settings().clone());
         }
         chosen.last_query = Some(now);
     }

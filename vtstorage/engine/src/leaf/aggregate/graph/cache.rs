@@ -49,7 +49,10 @@ pub(super) struct CallCacheKeys {
 
 impl CallCacheKeys {
     pub(super) fn new(query: &LeafQuery, graph_query: &ServiceGraphQuery) -> Result<Self, StorageError> {
-        let sampling = query.context.sampling_rules().map(|rules| rules.settings());
+        let sampling = query
+            .context
+            .sampling_rules()
+            .map(|rules| (rules.settings(), rules.confirmed_weights()));
         let encoded = postcard::to_stdvec(&(&query.plan.filter, graph_query, sampling))
             .map_err(|error| StorageError::corrupt("question", error.to_string()))?;
         Ok(Self {

@@ -9,6 +9,7 @@ use crate::leaf::aggregate::matched_rows::MatchedRows;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::weights::RowWeight;
 use common_model::span::SpanKind;
+use common_plan::contract::QueryContext;
 use common_plan::query::eval::{self, CompiledFilter};
 use common_plan::query::graph::{CallFunction, CallKey, CallMeasurement, CallSide, ServiceGraphQuery};
 use common_plan::query::parts::TimeRanges;
@@ -143,7 +144,7 @@ struct CallSeriesMatcher {
     dimensions: Vec<Column>,
     details: CallDetails,
     key_sources: Vec<CallKeySource>,
-    extrapolates: bool,
+    context: QueryContext,
 }
 
 impl CallSeriesMatcher {
@@ -177,7 +178,7 @@ impl CallSeriesMatcher {
         Some(MatchedSeries {
             key_values: self.key_sources.iter().map(key_value).collect::<Option<_>>()?,
             is_included: functions.map(|function| series.is_included_in(function)).collect(),
-            weight: series.weight.for_query(self.extrapolates),
+            weight: series.weight.for_query(&self.context),
         })
     }
 }
@@ -220,7 +221,7 @@ pub(in crate::leaf::aggregate) fn plan_for_calls(
         dimensions,
         details,
         key_sources,
-        extrapolates: query.context.extrapolates(),
+        context: query.context.clone(),
     });
     let for_folded = matcher.clone();
     Some(RollupPlan {

@@ -60,7 +60,7 @@ pub(in crate::leaf::aggregate) fn plan_for_errors(
     }
     let compiled = filter.compile().ok()?;
     let function_count = aggregation.functions.len();
-    let extrapolates = query.context.extrapolates();
+    let context = query.context.clone();
     let match_series = move |key: SeriesKey<'_>| {
         let series = SpanSeries::from_key(key)?;
         let matched = MatchedSeries {
@@ -69,7 +69,7 @@ pub(in crate::leaf::aggregate) fn plan_for_errors(
                 .map(|(key, index)| key_value(key, &series, *index))
                 .collect(),
             is_included: vec![true; function_count],
-            weight: series.weight(extrapolates),
+            weight: series.weight(&context),
         };
         eval::matches(&compiled, &series.representative(&dimensions)).then_some(matched)
     };

@@ -13,6 +13,7 @@ use crate::leaf::weights::{RowWeight, weighted_rows};
 use common_model::span::SERVICE_NAME;
 use common_model::time::UnixNanos;
 use common_model::value::AttrValue;
+use common_plan::contract::QueryContext;
 use common_plan::query::derived::DerivedField;
 use common_plan::query::eval::{self, CompiledFilter};
 use common_plan::query::parts::TimeRanges;
@@ -105,8 +106,8 @@ impl SpanSeries {
         Some(series)
     }
 
-    pub(super) fn weight(&self, extrapolates: bool) -> RowWeight {
-        self.weight.with_position(self.is_root).for_query(extrapolates)
+    pub(super) fn weight(&self, context: &QueryContext) -> RowWeight {
+        self.weight.with_position(self.is_root).for_query(context)
     }
 
     pub(super) fn representative(self, dimensions: &[Column]) -> Representative {
@@ -204,10 +205,10 @@ fn plan_in_projection(query: &LeafQuery, aggregation: &AggregateQuery, projectio
 
     let mut series_keys = aggregation.by.clone();
     series_keys.retain(|key| dimensions.contains(&key.column));
-    let extrapolates = query.context.extrapolates();
+    let context = query.context.clone();
     let match_series = move |key: SeriesKey<'_>| {
         let series = SpanSeries::from_key(key)?;
-        let weight = series.weight(extrapolates);
+        let weight = series.weight(&context);
         let has_duration = series.has_duration;
         let span = series.representative(&dimensions);
         let key_value = |key: &GroupKey| {

@@ -387,6 +387,54 @@ async fn results_are_the_same_for_any_range_and_step() {
 }
 
 #[tokio::test]
+async fn rollups_report_and_apply_confirmed_weights_like_a_scan() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &FLAGS);
+    let mut spans: Vec<Span> = (0..600).flat_map(trace).collect();
+    for span in spans.iter_mut().filter(|span| span.trace_state.is_empty()) {
+        if span.parent_span_id.is_some() {
+            span.trace_state = "ot=th:f".into();
+        }
+    }
+    write_spans(&engine, &spans).await;
+    engine.force_flush().await.unwrap();
+    let extent = Extent::all(SLOTS);
+    build_rollups(&engine, &extent).await;
+    let calls = QueryShape::ServiceGraph(ServiceGraphQuery {
+        by: Vec::new(),
+        functions: vec![CallFunction::Calls],
+    });
+    let all_weights = SamplingRules::default();
+    let context = |rules: &SamplingRules| {
+        QueryContext::unlimited().with_options(PlanOptions {
+            sampling: Some(rules.clone()),
+            ..PlanOptions::default()
+        })
+    };
+    for uses_rollups in [false, true] {
+        let probe = context(&all_weights);
+        run(&engine, &count_plan(), &extent, probe.clone(), uses_rollups).await;
+        let weights = probe.caveats().trace_state_weights();
+        assert_eq!(Vec::from_iter(weights.roots), [4]);
+        assert_eq!(Vec::from_iter(weights.inherited), [4, 16]);
+    }
+    let confirmed = all_weights.with_confirmed_weights([4].into());
+    for plan in [count_plan(), plan(SpanFilter::All, calls)] {
+        // This also fills the cache of calls.
+        let (inflated, _) = run(&engine, &plan, &extent, context(&all_weights), false).await;
+        let contexts = [(); 2].map(|()| context(&confirmed));
+        let (expected, _) = run(&engine, &plan, &extent, contexts[0].clone(), false).await;
+        let (actual, rollup_rows) = run(&engine, &plan, &extent, contexts[1].clone(), true).await;
+        assert_ne!(expected, inflated);
+        assert_eq!((actual, rollup_rows > 0), (expected, true));
+        for context in contexts {
+            let warning = context.caveats().sampling_signs().warning().unwrap();
+            assert!(warning.contains("no root span"), "{warning}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn rollups_follow_the_sampling_rules_of_queries_and_keep_their_warnings() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &FLAGS);
