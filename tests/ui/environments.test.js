@@ -41,7 +41,9 @@ before(async () => {
     const production = FAILING.map((service, rank) =>
       span(service, PRODUCTION, { start, ...(age < 200 - 40 * rank && { failure: `${service} is broken` }) }),
     );
-    return [...production, span('preview', STAGING, { start })];
+    const preview = span('preview', STAGING, { start });
+    const login = span('sso', {}, { trace: preview.trace, parent: preview.id, start, ...(age % 2 === 0 && { failure: 'no session' }) });
+    return [...production, preview, login];
   });
   await send(server.url, [
     ...traffic.flat(),
@@ -86,6 +88,15 @@ test('the selected environment restricts every page of the top bar', async () =>
   await Promise.all([page.waitForResponse(/logsql\/tail/), goTo(page, 'Live')]);
   await send(server.url, [span('cart', PRODUCTION, { start: Date.now() }), span('fresh', STAGING, { start: Date.now() })]);
   await assertShowsOnly(page, 'fresh');
+  await page.close();
+});
+
+test('the map of an environment has a failing dependency without one, and its link finds the calls', async () => {
+  const page = await open('map', { env: 'staging', view: 'table' });
+  const row = page.getByRole('row', { name: /preview.*sso/ });
+  await row.locator('.failed').waitFor();
+  await row.getByRole('link').click();
+  await page.locator('main[data-page=explore]', { hasText: 'GET /sso' }).waitFor();
   await page.close();
 });
 

@@ -93,6 +93,8 @@ const CASES: &[ContractCase] = &cases![
     catalog::attribute_names_by_level,
     calls::service_graph_pairs_clients_and_servers,
     service_map::failures_are_counted_per_call,
+    service_map::calls_belong_to_the_environment_of_their_caller,
+    service_map::databases_do_not_share_nodes,
     service_map::uninstrumented_peers_are_named_by_address,
     service_map::message_wait_time_is_reported,
     calls::edges_over_batches_and_ranges,

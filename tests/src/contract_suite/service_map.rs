@@ -1,9 +1,9 @@
 //! The data behind the service map: failures, peer addresses and message wait times.
 
 use super::harness::StoreHarness;
-use super::spans::{SECOND, attr, noon, service, span, span_id};
+use super::spans::{SECOND, attr, noon, resource, service, span, span_id};
 use common_model::ids::TenantId;
-use common_model::span::{Span, SpanKind, SpanLink, StatusCode};
+use common_model::span::{SERVICE_NAME, Span, SpanKind, SpanLink, StatusCode};
 use common_model::time::UnixNanos;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -39,8 +39,45 @@ async fn write_and_query_edges(harness: &StoreHarness, spans: &[Span]) -> BTreeM
     for half in spans.chunks(spans.len() / 2 + 1) {
         harness.write_as(TenantId::default(), half).await;
     }
+    query_edges(harness, "*").await
+}
+
+fn encode(text: &str) -> String {
+    url::form_urlencoded::byte_serialize(text.as_bytes()).collect()
+}
+
+/// Returns the number of calls of each series of the service graph that has these labels, keyed by `client>server`.
+async fn metric_edges(harness: &StoreHarness, labels: &str) -> BTreeMap<String, u64> {
+    let query = format!("sum by (client, server) (increase(traces_service_graph_request_total{{{labels}}}[1h]))");
+    let time = noon() / SECOND + 60;
+    let response = harness
+        .get(&format!(
+            "/select/prometheus/api/v1/query?time={time}&query={}",
+            encode(&query)
+        ))
+        .await;
+    let with_key = |series: &Value| {
+        let key = format!("{}>{}", series["metric"]["client"], series["metric"]["server"]);
+        (
+            key.replace('"', ""),
+            series["value"][1].as_str().unwrap().parse().unwrap(),
+        )
+    };
+    response["data"]["result"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(with_key)
+        .collect()
+}
+
+async fn query_edges(harness: &StoreHarness, filter: &str) -> BTreeMap<String, Value> {
     let end = noon() / SECOND + 60;
-    let path = format!("/select/logsql/calls?query=*&start={}&end={end}", end - 3600);
+    let path = format!(
+        "/select/logsql/calls?query={}&start={}&end={end}",
+        encode(filter),
+        end - 3600
+    );
     let response = harness.get(&path).await;
     let with_key = |edge: &Value| {
         (
@@ -143,7 +180,7 @@ pub async fn uninstrumented_peers_are_named_by_address(harness: &StoreHarness) {
     assert_eq!((others.len(), call_counts(&others["crawler>*"])), (52, [10, 0]));
 
     let series = "count(increase(traces_service_graph_request_total{virtual_node='server'}[1h]))";
-    let series: String = url::form_urlencoded::byte_serialize(series.as_bytes()).collect();
+    let series = encode(series);
     let path = format!(
         "/select/prometheus/api/v1/query?time={}&query={series}",
         noon() / SECOND + 60
@@ -153,6 +190,119 @@ pub async fn uninstrumented_peers_are_named_by_address(harness: &StoreHarness) {
         json!([]),
         "addresses must not create series"
     );
+}
+
+pub async fn calls_belong_to_the_environment_of_their_caller(harness: &StoreHarness) {
+    const KEY: &str = "deployment.environment.name";
+    let span_in = |name: &str, environment: &[(&str, &str)], kind, trace, ids| {
+        let pairs = [(SERVICE_NAME, name)].into_iter().chain(environment.iter().copied());
+        Span {
+            resource: resource(pairs.map(|(key, text)| attr(key, text)).collect()),
+            ..service_span(name, kind, trace, ids)
+        }
+    };
+    let [us, eu] = [[(KEY, "us")], [(KEY, "eu")]];
+    let producer = span_in("portal", &us, SpanKind::PRODUCER, 1, [6, 1]);
+    let mut consumer = span_in("mail", &eu, SpanKind::CONSUMER, 2, [1, 0]);
+    consumer.links.push(SpanLink {
+        trace_id: producer.trace_id,
+        span_id: producer.span_id,
+        ..SpanLink::default()
+    });
+    let spans = [
+        span_in("portal", &us, SpanKind::SERVER, 1, [1, 0]),
+        failed(span_in("sso", &[], SpanKind::SERVER, 1, [2, 1])),
+        span_in("billing", &eu, SpanKind::SERVER, 1, [3, 1]),
+        span_in("cart", &us, SpanKind::SERVER, 1, [4, 1]),
+        span_in("ledger", &us, SpanKind::SERVER, 1, [5, 3]),
+        producer,
+        consumer,
+        span_in("gateway", &[], SpanKind::SERVER, 3, [1, 0]),
+        span_in("cart", &us, SpanKind::SERVER, 3, [2, 1]),
+        span_in(
+            "legacy",
+            &[("deployment.environment", "eu")],
+            SpanKind::SERVER,
+            4,
+            [1, 0],
+        ),
+        span_in("cart", &us, SpanKind::SERVER, 4, [2, 1]),
+    ];
+    harness.write_as(TenantId::default(), &spans).await;
+    let in_us = [
+        "gateway>cart",
+        "portal>billing",
+        "portal>cart",
+        "portal>mail",
+        "portal>sso",
+        "user>portal",
+    ];
+    for (environment, expected) in [("us", &in_us[..]), ("eu", &["billing>ledger"][..])] {
+        let map = query_edges(harness, &format!(r#""resource_attr:{KEY}":={environment}"#)).await;
+        assert_eq!(Vec::from_iter(map.keys().map(String::as_str)), expected);
+        let series = metric_edges(harness, &format!("deployment_environment_name='{environment}'")).await;
+        assert_eq!(series, expected.iter().map(|edge| ((*edge).to_owned(), 1)).collect());
+    }
+    let by_server = metric_edges(harness, "server_deployment_environment_name='eu'").await;
+    assert_eq!(Vec::from_iter(by_server.keys()), ["portal>billing", "portal>mail"]);
+
+    // Other conditions apply to the callee.
+    let filter = format!(r#""resource_attr:{KEY}":=us "resource_attr:service.name":in(sso, cart)"#);
+    let map = query_edges(harness, &filter).await;
+    assert_eq!(
+        Vec::from_iter(map.keys()),
+        ["gateway>cart", "portal>cart", "portal>sso"]
+    );
+    assert_eq!(call_counts(&map["portal>sso"]), [1, 1]);
+    let crossing = Vec::from_iter(map.values().map(|edge| edge["crosses_environments"] == true));
+    assert_eq!(crossing, [true, false, true]);
+}
+
+pub async fn databases_do_not_share_nodes(harness: &StoreHarness) {
+    let [postgres, mysql] = [("db.system", "postgresql"), ("db.system.name", "mysql")];
+    let app = ("db.name", "app");
+    // The attributes of a client span, and the name of its database in metrics.
+    let databases: [(&[(&str, &str)], &str); 10] = [
+        (&[postgres, app, ("net.peer.name", "orders-db")], "orders-db"),
+        (&[postgres, app, ("net.peer.ip", "10.0.0.7")], "10.0.0.7"),
+        (&[postgres, app], "app (postgresql)"),
+        (&[mysql, app], "app (mysql)"),
+        (&[mysql, ("db.name", "reports")], "reports"),
+        (&[mysql, ("db.name", "shop")], "shop (database)"),
+        (&[mysql, ("server.address", "cart")], "cart (database)"),
+        (
+            &[mysql, ("server.address", "localhost"), ("server.port", "3306")],
+            "localhost:3306",
+        ),
+        (
+            &[mysql, ("net.peer.name", "localhost"), ("net.peer.port", "3307")],
+            "localhost:3307",
+        ),
+        (&[("db.system", "redis")], "redis"),
+    ];
+    let query_span = |number: u64, pairs: &[(&str, &str)]| Span {
+        attributes: pairs.iter().map(|&(key, text)| attr(key, text)).collect(),
+        ..service_span("shop", SpanKind::CLIENT, 1, [number, 1])
+    };
+    let mut spans = vec![
+        service_span("shop", SpanKind::INTERNAL, 1, [1, 0]),
+        service_span("cart", SpanKind::SERVER, 1, [2, 1]),
+    ];
+    spans.extend(
+        (3..)
+            .zip(databases)
+            .map(|(number, (pairs, _))| query_span(number, pairs)),
+    );
+    let names = databases.iter().map(|(_, name)| *name).chain(["cart"]);
+    let expected: BTreeMap<String, u64> = names.map(|name| (format!("shop>{name}"), 1)).collect();
+    let map = write_and_query_edges(harness, &spans).await;
+    assert_eq!(Vec::from_iter(map.keys()), Vec::from_iter(expected.keys()));
+    assert_eq!(metric_edges(harness, "").await, expected);
+
+    let on_port = |number, port| query_span(number, &[postgres, ("server.address", "host"), ("server.port", port)]);
+    let map = write_and_query_edges(harness, &[on_port(20, "5432"), on_port(21, "5433")]).await;
+    let on_host = map.keys().filter(|edge| edge.starts_with("shop>host"));
+    assert_eq!(Vec::from_iter(on_host), ["shop>host (5432)", "shop>host (5433)"]);
 }
 
 /// The wait time runs from the end of the producer to the start of the consumer, whether that is its child or links to

@@ -5,12 +5,12 @@ use common_model::span::Span;
 use common_model::time::TimeRange;
 use common_model::value::find_path;
 use common_plan::contract::QueryError;
+use common_plan::query::graph::{ENVIRONMENT_KEYS, split_environment_conditions};
 use common_plan::query::{Column, SpanFilter};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Resource attributes, of which the first one with a value counts.
-const ENVIRONMENT_KEYS: [&str; 2] = ["deployment.environment.name", "deployment.environment"];
 const NAMESPACE_KEYS: [&str; 2] = ["service.namespace", "k8s.namespace.name"];
 
 pub(super) fn environment_of(span: &Span) -> Arc<str> {
@@ -40,22 +40,9 @@ pub(super) fn environment_filter(name: &str) -> SpanFilter {
     }
 }
 
-fn is_environment_column(column: &Column) -> bool {
-    ENVIRONMENT_KEYS.map(Column::resource).contains(column)
-}
-
 /// Returns the conditions of a filter that select environments.
 pub(super) fn environment_conditions(filter: &SpanFilter) -> SpanFilter {
-    let mut tests_only_environment = true;
-    filter.for_each_column(&mut |column| tests_only_environment &= is_environment_column(column));
-    match filter {
-        _ if tests_only_environment => filter.clone(),
-        SpanFilter::And(parts) => parts
-            .iter()
-            .map(environment_conditions)
-            .fold(SpanFilter::All, SpanFilter::and),
-        _ => SpanFilter::All,
-    }
+    split_environment_conditions(filter).0
 }
 
 /// Returns the number of spans in each environment.

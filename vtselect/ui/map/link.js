@@ -12,6 +12,29 @@ import { isSlow, callHealth, losesMoreTime, serverFailures } from './state.js';
 const PEER = 'derived:peer';
 /** The derived peer of a producer is its queue, but the map names the service that the span records. */
 const CALLEE_FIELDS = [PEER, 'span_attr:peer.service', 'span_attr:service.peer.name'];
+const SYSTEM_FIELDS = ['span_attr:db.system', 'span_attr:db.system.name'];
+const DATABASE_FIELDS = [...SYSTEM_FIELDS, 'span_attr:db.name', 'span_attr:db.namespace'];
+const QUALIFIER_FIELDS = [...SYSTEM_FIELDS, 'span_attr:server.port'];
+
+/** @param {string} caller @param {string[]} names */
+function peerFilter(caller, names) {
+  const alternatives = names.flatMap((name) => CALLEE_FIELDS.map((field) => fieldEquals(field, name)));
+  return `${fieldEquals(SERVICE, caller)} kind:in(3,4) (${alternatives.join(' or ')})`;
+}
+
+/**
+ * A name that several nodes share is followed by the port, the system or `database` in parentheses.
+ * @param {string} caller
+ * @param {string} callee
+ */
+function databaseFilter(caller, callee) {
+  const [, name, qualifier] = /^(.+) \(([^()]+)\)$/.exec(callee) ?? [];
+  if (!name || !qualifier) return peerFilter(caller, [callee]);
+  const named = peerFilter(caller, [callee, name]);
+  if (qualifier === 'database') return `${named} (${DATABASE_FIELDS.map((field) => `"${field}":*`).join(' or ')})`;
+  const qualified = QUALIFIER_FIELDS.map((field) => fieldEquals(field, qualifier));
+  return `${named} (${[fieldEquals(PEER, callee), ...qualified].join(' or ')})`;
+}
 
 /** @param {Call} call */
 function callsFilter(call) {
@@ -28,8 +51,9 @@ function callsFilter(call) {
     case 'from_outside':
       return `${fieldEquals(SERVICE, callee)} !parent_span_id:*`;
     case 'database':
+      return databaseFilter(caller, callee);
     case 'to_outside':
-      return `${fieldEquals(SERVICE, caller)} kind:in(3,4) (${CALLEE_FIELDS.map((field) => fieldEquals(field, callee)).join(' or ')})`;
+      return peerFilter(caller, [callee]);
     default:
       return `${fieldEquals(SERVICE, callee)} parent_span_id:in(${fieldEquals(SERVICE, caller)} | fields span_id)`;
   }
@@ -41,6 +65,8 @@ export function callsLink(call) {
   const isRequest = call.connection === 'from_outside' || (call.caller === call.callee && call.connection === 'messaging');
   return pageUrl('', {
     q: allOf(callsFilter(call), joinTerms(currentFilter().parts)),
+    // The filter needs the spans of both sides.
+    ...(call.crosses_environments && { env: null }),
     of: isRequest ? null : 'spans',
     select: callHealth(call) === 'bad' ? 'failed' : isSlow(call) || losesMoreTime(call) ? 'slowest' : null,
   });

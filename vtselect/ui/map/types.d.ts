@@ -24,6 +24,8 @@ export interface Call extends CallStats {
   connection: 'direct' | 'messaging' | 'database' | 'from_outside' | 'to_outside';
   /** Calls that the callee did not record, although it records others. */
   unanswered?: { calls: number; address: string };
+  /** The spans of one side are not all in the selected environment. */
+  crosses_environments?: boolean;
   /** For the preceding period of the same length. */
   before: CallStats | null;
 }

@@ -1,10 +1,10 @@
 //! The `calls` endpoint: the service graph for any filter. The filter applies to the span recorded by the called
-//! service, or to the caller's span if there is no other.
+//! service, or to the caller's span if there is no other. Conditions on the environment apply to the caller.
 
 use axum::extract::{Request, State};
 use common_plan::contract::{CaveatReason, QueryError};
-use common_plan::query::QueryShape;
-use common_plan::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery};
+use common_plan::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery, tests_environment};
+use common_plan::query::{QueryPlan, QueryShape};
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -14,7 +14,6 @@ use super::arguments::{LogsqlArgs, LogsqlFilterParams};
 use super::error::{LogsqlApiError, LogsqlResponse};
 use crate::logsql::run::LogsqlEngine;
 use vtselect_findings::service_graph_neighborhood;
-use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::ExecError;
 use vtselect_runner::http::openapi::{PartialResponseParam, TenantHeaders};
 
@@ -66,6 +65,10 @@ struct ServiceEdgeJson<'e> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     unanswered: Option<UnansweredCallsJson<'e>>,
+    /// True if the filter tests the environment, and the two sides of some calls differ in it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    crosses_environments: Option<bool>,
 }
 
 /// Calls that only the caller recorded.
@@ -78,7 +81,8 @@ struct UnansweredCallsJson<'e> {
 
 /// Returns the service graph.
 ///
-/// The filter applies to the span of the called service, or to the caller's span if there is no other.
+/// The filter applies to the span of the called service, or to the caller's span if there is no other. Conditions
+/// that test only the environment apply to the caller, if it has one.
 #[utoipa::path(
     method(get, post),
     path = "/select/logsql/calls",
@@ -104,13 +108,22 @@ pub(super) async fn get_service_graph(State(api): State<Arc<LogsqlApi>>, request
         }
     };
     api.execute_json(&request, None, move |engine, query, out| {
-        let mut edges = match query_edges(engine, query, ServiceGraphQuery::details_with_outcomes()) {
+        let summary = engine.plan_for_shape(query, QueryShape::ServiceGraph(ServiceGraphQuery::summary()))?;
+        let details = QueryPlan {
+            shape: QueryShape::ServiceGraph(if tests_environment(&summary.filter) {
+                ServiceGraphQuery::details_with_environments()
+            } else {
+                ServiceGraphQuery::details_with_outcomes()
+            }),
+            ..summary.clone()
+        };
+        let mut edges = match query_edges(engine, details) {
             // The details are grouped by address, and there may be too many.
             Err(ExecError::Source(QueryError::OverBucketLimit(_)) | ExecError::OverBudget { .. }) => {
                 let message = "the graph lacks the details of calls: they exceed --search.maxMemoryPerQuery or \
                     --bucket.maxRequestsPerQuery";
                 engine.limits().caveats().add(CaveatReason::LimitReached, message);
-                query_edges(engine, query, ServiceGraphQuery::summary())
+                query_edges(engine, summary)
             }
             result => result,
         }?;
@@ -123,12 +136,8 @@ pub(super) async fn get_service_graph(State(api): State<Arc<LogsqlApi>>, request
     .await
 }
 
-fn query_edges(
-    engine: &LogsqlEngine,
-    query: &LogsqlQuery,
-    graph_query: ServiceGraphQuery,
-) -> Result<Vec<ServiceEdge>, ExecError> {
-    let (result, _account) = engine.execute_shape(query, QueryShape::ServiceGraph(graph_query))?;
+fn query_edges(engine: &LogsqlEngine, plan: QueryPlan) -> Result<Vec<ServiceEdge>, ExecError> {
+    let (result, _account) = engine.execute_plan(plan)?;
     Ok(ServiceEdge::all(&result.into_groups()?))
 }
 
@@ -157,6 +166,7 @@ impl<'e> ServiceEdgeJson<'e> {
                 calls: edge.client_only,
                 address,
             }),
+            crosses_environments: edge.crosses_environments.then_some(true),
         }
     }
 }
@@ -173,7 +183,6 @@ mod tests {
     use common_model::span::{Span, SpanKind};
     use common_model::time::UnixNanos;
     use common_plan::contract::{BatchWrite, QueryContext, QueryResultStream, SpanSink as _, SpanSource};
-    use common_plan::query::QueryPlan;
     use common_plan::schedule::QueryThreadPool;
     use vtselect_runner::query::QueryRunner;
 

@@ -13,22 +13,11 @@ use vtselect_logsql::plan::{SplitFilter, apply_time_offset, split_filter};
 
 impl LogsqlEngine {
     /// Computes `shape` over the spans that match the filter of `query`, ignoring its pipes. Returns the complete
-    /// result and the reservation for its memory. Blocks.
+    /// result and the reservation for its memory. The hints do not apply to subqueries. Explains an empty result.
+    /// Blocks.
     ///
     /// # Errors
     /// Fails if storage fails, or if the filter has one of the few conditions that can only be evaluated on rows.
-    pub fn execute_shape(
-        &self,
-        query: &LogsqlQuery,
-        shape: QueryShape,
-    ) -> Result<(QueryResult, MemoryReservation), ExecError> {
-        self.execute_plan(self.plan_for_shape(query, shape)?)
-    }
-
-    /// Like [`Self::execute_shape`], with hints that do not apply to subqueries. Explains an empty result.
-    ///
-    /// # Errors
-    /// Same as [`Self::execute_shape`].
     pub fn execute_shape_with_hints(
         &self,
         query: &LogsqlQuery,
@@ -64,7 +53,7 @@ impl LogsqlEngine {
     /// Builds the plan that computes `shape` over the spans that match the filter of `query`.
     ///
     /// # Errors
-    /// Same as [`Self::execute_shape`].
+    /// Same as [`Self::execute_shape_with_hints`].
     pub fn plan_for_shape(&self, query: &LogsqlQuery, shape: QueryShape) -> Result<QueryPlan, ExecError> {
         let shifted = apply_time_offset(query);
         let query = shifted.as_ref().unwrap_or(query);

@@ -16,7 +16,8 @@ pub use error::{HTTP_STATUS_KEYS, error, exception, http_status, status_code};
 pub use error_groups::{ErrorColumn, error_pattern, exception_type_column};
 pub use operation::{operation, route, statement};
 pub use outcome::{Outcome, failed_filter, is_failed, status_filter};
-pub use peer::{destination, peer};
+pub(super) use peer::with_loopback_port;
+pub use peer::{destination, is_loopback, peer};
 
 use super::{Column, ColumnAccess, ComputedColumn, SpanExpr, SpanField};
 use common_model::span::SpanKind;

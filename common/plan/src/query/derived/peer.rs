@@ -1,9 +1,7 @@
 //! The peer of a span: the service, host, database or queue that it calls.
 
 use super::{Alternatives, first_text, has_kind, span_attributes};
-use crate::query::graph::{
-    DATABASE_KEYS, PEER_ADDRESS_KEY, PEER_PORT_KEY, PEER_SERVICE_KEYS, SERVER_ADDRESS_KEY, SERVER_PORT_KEY,
-};
+use crate::query::graph::{DATABASE_KEYS, PEER_ADDRESS_KEY, PEER_SERVICE_KEYS, PORT_KEYS, SERVER_ADDRESS_KEY};
 use crate::query::{Column, ColumnAccess};
 use common_model::span::SpanKind;
 use std::net::IpAddr;
@@ -14,8 +12,7 @@ static HOST: Alternatives =
 static URL: Alternatives = Alternatives::new(|| span_attributes(&["url.full", "http.url"]));
 static SOCKET_ADDRESS: Alternatives =
     Alternatives::new(|| span_attributes(&[PEER_ADDRESS_KEY, "net.sock.peer.addr", "net.peer.ip"]));
-static PORT: Alternatives =
-    Alternatives::new(|| span_attributes(&[SERVER_PORT_KEY, "net.peer.port", PEER_PORT_KEY, "net.sock.peer.port"]));
+static PORT: Alternatives = Alternatives::new(|| span_attributes(&PORT_KEYS));
 static DATABASE: Alternatives = Alternatives::new(|| span_attributes(&DATABASE_KEYS));
 static DESTINATION: Alternatives =
     Alternatives::new(|| span_attributes(&["messaging.destination.name", "messaging.destination"]));
@@ -47,23 +44,27 @@ pub fn destination(span: &dyn ColumnAccess) -> Option<String> {
     first_text(span, &DESTINATION)
 }
 
-/// Returns the host that a span calls. A loopback host includes the port, because only that tells its servers apart.
+/// Returns the host that a span calls.
 fn address(span: &dyn ColumnAccess) -> Option<String> {
     let url = || first_text(span, &URL).and_then(|url| host_and_port(&url));
     let host = first_text(span, &HOST)
         .or_else(|| Some(url()?.0))
         .or_else(|| first_text(span, &SOCKET_ADDRESS))?;
-    if !is_loopback(&host) {
-        return Some(host);
-    }
-    Some(match first_text(span, &PORT).or_else(|| url()?.1) {
+    Some(with_loopback_port(host, || {
+        first_text(span, &PORT).or_else(|| url()?.1)
+    }))
+}
+
+/// Appends the port to a loopback host, because only that tells its servers apart.
+pub(in crate::query) fn with_loopback_port(host: String, port: impl FnOnce() -> Option<String>) -> String {
+    match is_loopback(&host).then(port).flatten() {
         Some(port) if host.contains(':') => format!("[{host}]:{port}"),
         Some(port) => format!("{host}:{port}"),
         None => host,
-    })
+    }
 }
 
-fn is_loopback(host: &str) -> bool {
+pub fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 

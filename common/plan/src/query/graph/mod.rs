@@ -2,14 +2,17 @@
 //!
 //! [`CallMatcher`] defines what a call is, once the [parents](common_model::span::parents) are resolved. A plan's
 //! time range and filter apply to the span that represents the call: the server span or, if none was recorded, the
-//! client span. The other spans of the trace may be outside the range.
+//! client span. The other spans of the trace may be outside the range. The querying node applies conditions on the
+//! environment, which is the caller's ([`CallEnvironments`]), and completes the [names of databases](name_databases).
 //!
 //! If a consumer only links to its producer, the spans of a message are in two traces, which may be on two nodes. A
 //! store reports such links as [`ConnectionType::Linked`], and the querying node looks up the producers.
 //!
 //! The result is [`AggregateGroups`] whose keys start with the names of both services and the [`ConnectionType`].
 
+mod databases;
 mod edge;
+mod environment;
 mod links;
 mod pairing;
 mod peer;
@@ -28,12 +31,16 @@ use common_model::time::UnixNanos;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
+pub use databases::{name_databases, stored_database_name};
 pub use edge::CallGroup;
+pub use environment::{
+    CallEnvironments, ENVIRONMENT_KEYS, environment_keys, split_environment_conditions, tests_environment,
+};
 pub use links::{MESSAGING_OPERATION_KEYS, RECEIVE_OPERATION, message_link_filter, message_links};
 pub use pairing::{CallMatcher, GraphSpan, PairedCall};
 pub use peer::{
-    DATABASE_KEYS, DB_NAMESPACE_KEY, PEER_ADDRESS_KEY, PEER_PORT_KEY, PEER_SERVICE_KEYS, SERVER_ADDRESS_KEY,
-    SERVER_PORT_KEY,
+    DATABASE_KEYS, DATABASE_SYSTEM_KEYS, DB_NAMESPACE_KEY, OLD_HOST_KEYS, PEER_ADDRESS_KEY, PEER_PORT_KEY,
+    PEER_SERVICE_KEYS, PORT_KEYS, SERVER_ADDRESS_KEY, SERVER_PORT_KEY,
 };
 pub use service_edge::{OTHER_ADDRESSES, ServiceEdge};
 pub use shared_ids::SharedIdDetector;
@@ -158,6 +165,16 @@ impl ConnectionType {
         GroupKeyValue::Int(self as i64)
     }
 
+    /// True if the client of such calls is a service that records spans.
+    fn has_client_span(self) -> bool {
+        !matches!(self, Self::FromOutside | Self::Linked)
+    }
+
+    /// True if the server of such calls is a service that records spans.
+    fn has_server_span(self) -> bool {
+        !matches!(self, Self::Database | Self::ToOutside)
+    }
+
     fn from_key(key: GroupKeyValue<'_>) -> Option<Self> {
         Self::ALL.into_iter().find(|connection| connection.key() == key)
     }
@@ -216,6 +233,17 @@ impl ServiceGraphQuery {
         query
             .by
             .push(CallKey::new(CallSide::Call, DerivedField::Outcome.column()));
+        query
+    }
+
+    /// Returns [`Self::details_with_outcomes`] with keys by which the edges know whether they cross environments.
+    pub fn details_with_environments() -> Self {
+        let mut query = Self::details_with_outcomes();
+        query.by.extend(
+            [CallSide::Client, CallSide::Server]
+                .into_iter()
+                .flat_map(environment_keys),
+        );
         query
     }
 

@@ -1,5 +1,6 @@
 //! The edges of a service map: one edge per pair of services, regardless of which addresses were called.
 
+use super::databases::{DATABASE_QUALIFIER, qualified_name};
 use super::{CallGroup, ConnectionType};
 use crate::query::derived::Outcome;
 use crate::query::states::{MergeableState as _, Quantile, State};
@@ -33,6 +34,9 @@ pub struct ServiceEdge {
     pub client_only: u64,
     /// The target address of client-only calls, if the server records spans for other calls.
     pub address: Option<String>,
+    /// True if the two spans of some calls differ in their environment. Needs the result of
+    /// [`ServiceGraphQuery::details_with_environments`](super::ServiceGraphQuery::details_with_environments).
+    pub crosses_environments: bool,
     durations: Quantile,
     client_durations: Quantile,
     waits: Quantile,
@@ -49,6 +53,7 @@ impl ServiceEdge {
             .collect();
         let services = services_by_address(&found);
         let instrumented = instrumented_services(&found);
+        separate_databases(&mut found, &instrumented);
         // If a call timed out or its server span has not arrived yet, attribute it to the service that handles other
         // calls to that address, or else to the service that has the name of the address.
         for (edge, address) in found
@@ -96,7 +101,11 @@ impl ServiceEdge {
             && matches!(http_status, Some(400..=499))
             && key_text(4) != StatusCode::ERROR.0.to_string();
         let have_all_failed = key_text(5) == Outcome::Failed.name();
-        let server = if edge.connection == ConnectionType::Database && !address.0.is_empty() {
+        let environment = |first: usize| (first..first + 2).map(key_text).find(|name| !name.is_empty());
+        let is_paired = edge.connection.has_client_span() && edge.connection.has_server_span();
+        let crosses_environments = is_paired && environment(6) != environment(8);
+        let is_qualified = (edge.server.strip_prefix(&address.0)).is_some_and(|rest| rest.starts_with(" ("));
+        let server = if edge.connection == ConnectionType::Database && !address.0.is_empty() && !is_qualified {
             address.0.clone()
         } else {
             edge.server.into_owned()
@@ -110,6 +119,7 @@ impl ServiceEdge {
             client_errors: if is_client_error { failed.get() } else { 0 },
             client_only,
             address: None,
+            crosses_environments,
             durations,
             client_durations,
             waits,
@@ -132,6 +142,7 @@ impl ServiceEdge {
         self.client_errors += other.client_errors;
         self.client_only += other.client_only;
         self.address = self.address.take().or(other.address.take());
+        self.crosses_environments |= other.crosses_environments;
         self.durations.merge(std::mem::take(&mut other.durations));
         self.client_durations.merge(std::mem::take(&mut other.client_durations));
         self.waits.merge(std::mem::take(&mut other.waits));
@@ -178,14 +189,33 @@ fn services_by_address(found: &[(ServiceEdge, HostAndPort)]) -> BTreeMap<HostAnd
 fn instrumented_services(found: &[(ServiceEdge, HostAndPort)]) -> BTreeSet<String> {
     let mut services = BTreeSet::new();
     for (edge, _) in found {
-        if edge.connection != ConnectionType::FromOutside {
+        if edge.connection.has_client_span() {
             services.insert(&edge.client);
         }
-        if !matches!(edge.connection, ConnectionType::Database | ConnectionType::ToOutside) {
+        if edge.connection.has_server_span() {
             services.insert(&edge.server);
         }
     }
     services.into_iter().cloned().collect()
+}
+
+/// Qualifies the names of databases that share their host with another one, or their derived peer with a service.
+fn separate_databases(found: &mut [(ServiceEdge, HostAndPort)], services: &BTreeSet<String>) {
+    let is_database = |edge: &ServiceEdge| edge.connection == ConnectionType::Database;
+    let mut ports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for (edge, (_, port)) in found
+        .iter()
+        .filter(|(edge, (_, port))| is_database(edge) && !port.is_empty())
+    {
+        ports.entry(edge.server.clone()).or_default().insert(port.clone());
+    }
+    for (edge, (_, port)) in found.iter_mut().filter(|(edge, _)| is_database(edge)) {
+        if !port.is_empty() && ports.get(&edge.server).is_some_and(|ports| ports.len() > 1) {
+            edge.server = qualified_name(&edge.server, port);
+        } else if services.contains(&edge.server) {
+            edge.server = qualified_name(&edge.server, DATABASE_QUALIFIER);
+        }
+    }
 }
 
 /// Merges edges with the same endpoints. The result is sorted by endpoints.

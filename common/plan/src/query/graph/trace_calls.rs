@@ -1,9 +1,9 @@
 //! Finds the calls between services in one trace whose spans are in memory. Stores compute the same from columns.
 
 use super::{
-    CallMatcher, CallMeasurement, CallSide, ConnectionType, DATABASE_KEYS, DB_NAMESPACE_KEY, GraphSpan,
-    PEER_ADDRESS_KEY, PEER_PORT_KEY, PEER_SERVICE_KEYS, PairedCall, SERVER_ADDRESS_KEY, ServiceGraphQuery,
-    UNKNOWN_CALLER, message_links, message_wait_nanos,
+    CallMatcher, CallMeasurement, CallSide, ConnectionType, DATABASE_KEYS, DATABASE_SYSTEM_KEYS, DB_NAMESPACE_KEY,
+    GraphSpan, OLD_HOST_KEYS, PEER_ADDRESS_KEY, PEER_PORT_KEY, PEER_SERVICE_KEYS, PORT_KEYS, PairedCall,
+    SERVER_ADDRESS_KEY, ServiceGraphQuery, UNKNOWN_CALLER, message_links, message_wait_nanos, stored_database_name,
 };
 use crate::contract::{QueryContext, QueryError};
 use crate::query::derived::DerivedField;
@@ -110,24 +110,27 @@ fn peer(span: &Span) -> (Option<Vec<u8>>, bool) {
         let mut keys = keys.iter();
         keys.find_map(|key| non_empty_value(&Column::resource(*key), span).or_else(|| span_attribute(key)))
     };
+    let text = |value: Option<(Vec<u8>, String)>| value.map(|(_, text)| text);
+    let first_text = |keys: &[&str]| text(keys.iter().find_map(|key| span_attribute(key)));
     let address = || {
-        let (key, address) = span_attribute(PEER_ADDRESS_KEY)?;
-        let Some((_, port)) = span_attribute(PEER_PORT_KEY) else {
-            return Some(key);
-        };
-        let mut key = Vec::new();
-        GroupKeyValue::Text(&format!("{address}:{port}")).write(&mut key);
-        Some(key)
+        let address = first_text(&[PEER_ADDRESS_KEY])?;
+        Some(match first_text(&[PEER_PORT_KEY]) {
+            Some(port) => format!("{address}:{port}"),
+            None => address,
+        })
     };
     let key = |(key, _): (Vec<u8>, String)| key;
     let peer = PEER_SERVICE_KEYS.into_iter().find_map(span_attribute).map(key);
     match span.kind {
         SpanKind::CLIENT | SpanKind::PRODUCER => match database(&DATABASE_KEYS) {
-            Some(database) => {
-                let name = peer
-                    .or_else(|| span_attribute(SERVER_ADDRESS_KEY).map(key))
-                    .or_else(address);
-                (name.or(Some(database.0)), true)
+            Some((_, name)) => {
+                let host = first_text(&[SERVER_ADDRESS_KEY])
+                    .or_else(address)
+                    .or_else(|| first_text(&OLD_HOST_KEYS));
+                let parts = [text(database(&DATABASE_SYSTEM_KEYS)), host, first_text(&PORT_KEYS)];
+                let [system, host, port] = parts.map(Option::unwrap_or_default);
+                let name = stored_database_name(&name, &system, &host, &port);
+                (peer.or_else(|| Some(GroupKeyValue::Text(&name).to_bytes())), true)
             }
             None => (peer, false),
         },

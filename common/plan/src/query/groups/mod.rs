@@ -181,6 +181,25 @@ impl AggregateGroups {
         }
     }
 
+    /// Gives each group the encoded key of `key_width` values that `new_key` returns for its key, or drops the group.
+    /// Groups that get the same key are merged.
+    pub fn regroup(self, key_width: usize, new_key: impl Fn(&[GroupKeyValue<'_>]) -> Option<Vec<u8>>) -> Self {
+        let mut keys = KeyTable::default();
+        let (mut kept, mut targets) = (Vec::new(), Vec::new());
+        for group in 0..self.len() {
+            if let Some(key) = new_key(&Vec::from_iter(self.key(group))) {
+                kept.push(group);
+                targets.push(keys.get_or_insert(&key));
+            }
+        }
+        let states = self.states.into_iter();
+        Self {
+            key_width,
+            keys: keys.into(),
+            states: states.map(|states| states.pick(&kept).joined(&targets)).collect(),
+        }
+    }
+
     /// Returns the approximate total memory usage in bytes.
     pub fn memory_bytes(&self) -> usize {
         self.shallow_bytes() + self.state_heap_bytes()

@@ -2,7 +2,8 @@
 //! traces and therefore on different nodes, so stores only report which services have such links. This module reads the
 //! consumer spans and then the spans that they link to.
 //!
-//! Every API gets its service graph through this module, so all of them show the same graph.
+//! Every API gets its service graph through this module, so all of them show the same graph. It also takes the steps
+//! that need the calls of all stores: it names the databases, and assigns calls to environments.
 
 mod receipts;
 mod sample;
@@ -13,7 +14,9 @@ use common_macros::boxed_async;
 use common_model::span::Span;
 use common_model::time::TimeRange;
 use common_plan::contract::{Estimate, QueryContext, QueryError, QueryResultStream, SpanSource, collect};
-use common_plan::query::graph::{CallFunction, CallGroup, ConnectionType, ServiceGraphQuery, message_link_filter};
+use common_plan::query::graph::{
+    CallEnvironments, CallFunction, CallGroup, ConnectionType, ServiceGraphQuery, message_link_filter, name_databases,
+};
 use common_plan::query::states::State;
 use common_plan::query::{
     AggregateGroups, Column, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery,
@@ -53,7 +56,8 @@ impl MessageLinkSource {
 
 #[boxed_async]
 impl SpanSource for MessageLinkSource {
-    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
+    async fn query(&self, mut plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
+        let environments = CallEnvironments::take_from(&mut plan)?;
         let QueryShape::ServiceGraph(graph_query) = &plan.shape else {
             return self.source.query(plan, context).await;
         };
@@ -63,6 +67,7 @@ impl SpanSource for MessageLinkSource {
             source: self.source.clone(),
             plan,
             context,
+            environments,
             stats: ScanStats::default(),
         };
         Ok(stream::once(resolver.resolve(graph_query, max_links)).boxed())
@@ -74,6 +79,7 @@ struct MessageLinkResolver {
     source: Arc<dyn SpanSource>,
     plan: QueryPlan,
     context: QueryContext,
+    environments: Option<CallEnvironments>,
     stats: ScanStats,
 }
 
@@ -91,6 +97,10 @@ impl MessageLinkResolver {
                 self.context.caveats().add_estimate_if(Estimate::SampledLinks, true);
             }
             self.add_messages(&graph_query, sample, &mut groups).await?;
+        }
+        groups = name_databases(groups);
+        if let Some(environments) = &self.environments {
+            groups = environments.apply(groups);
         }
         let stats = self.stats;
         Ok(QueryResult::Groups { groups, stats })

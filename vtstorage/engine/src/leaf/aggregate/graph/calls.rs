@@ -119,7 +119,9 @@ impl<'s> CallCollector<'s> {
             },
         };
         let rollup_codes = |(spans, span): (&GraphSpanList, usize)| spans.rollup_codes.as_ref()?.get(span).copied();
-        if let Some(codes) = server.or(client).and_then(rollup_codes) {
+        if let Some(mut codes) = server.or(client).and_then(rollup_codes) {
+            let of_client = client.and_then(rollup_codes);
+            codes.environment = of_client.map_or([MISSING_CODE; 2], |client| client.environment);
             let is_to_address = call.connection == ConnectionType::ToOutside
                 && node(client).is_some_and(|client| client.peer_is_address);
             let series = CallSeries::new(&grouped.measurement, is_to_address, call_stats.weight);
@@ -183,7 +185,8 @@ impl<'s> CallCollector<'s> {
         let keys = |(group, series, codes): &CodedSeries| {
             let dimensions = self.values.bytes(codes.dimensions);
             let consumer_name = codes.consumer_name.map(|code| self.values.bytes(code));
-            series.keys(self.keys.get(*group as usize), dimensions, consumer_name)
+            let environment = codes.environment.map(|code| self.values.bytes(code)).concat();
+            series.keys(self.keys.get(*group as usize), dimensions, &environment, consumer_name)
         };
         self.rollup_series.iter().map(keys).collect()
     }

@@ -2,17 +2,18 @@
 //! [`common_plan::query::graph`]. Attributes are applied in ascending priority, so later ones overwrite earlier ones.
 
 use super::spans::{GraphSpanList, unbucketed_key};
-use super::values::is_name;
+use super::values::{MISSING_CODE, is_name};
 use crate::leaf::aggregate::matched_rows::MatchedRows;
 use common_model::invariant::DebugUnwrap;
 use common_model::span::SpanKind;
 use common_model::span::parents::ParentRef;
-use common_plan::query::derived::DerivedField;
+use common_plan::query::derived::{DerivedField, is_loopback};
 use common_plan::query::graph::{
-    DATABASE_KEYS, DB_NAMESPACE_KEY, GraphSpan, PEER_ADDRESS_KEY, PEER_PORT_KEY, PEER_SERVICE_KEYS, SERVER_ADDRESS_KEY,
+    DATABASE_KEYS, DATABASE_SYSTEM_KEYS, DB_NAMESPACE_KEY, GraphSpan, OLD_HOST_KEYS, PEER_ADDRESS_KEY, PEER_PORT_KEY,
+    PEER_SERVICE_KEYS, PORT_KEYS, SERVER_ADDRESS_KEY, stored_database_name,
 };
 use common_plan::query::{Column, GroupKeyValue};
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::rows::RowSource;
 
@@ -36,20 +37,12 @@ pub(super) fn set_peers(
             });
         }
     }
-    let addresses = address_codes(spans, source, matched)?;
-    let servers = spans.load_codes(source, matched, &unbucketed_key(Column::span(SERVER_ADDRESS_KEY)))?;
+    set_database_names(spans, first, source, matched)?;
     if spans.names_by_address {
         let peers = spans.key_codes_or_load(first, source, matched, &unbucketed_key(DerivedField::Peer.column()))?;
         for_each_named(spans, first, peers, |node, name| {
             if node.kind == SpanKind::CLIENT && !node.is_database {
                 node.peer_is_address = true;
-                node.peer = name;
-            }
-        });
-    }
-    for codes in [addresses, servers] {
-        for_each_named(spans, first, codes, |node, name| {
-            if node.is_database {
                 node.peer = name;
             }
         });
@@ -61,6 +54,75 @@ pub(super) fn set_peers(
                 node.peer_is_address = false;
                 node.peer = name;
             }
+        });
+    }
+    Ok(())
+}
+
+/// Replaces the own name of each database with its [`stored_database_name`].
+fn set_database_names(
+    spans: &mut GraphSpanList,
+    first: usize,
+    source: &mut dyn RowSource,
+    matched: &MatchedRows<'_>,
+) -> Result<(), StorageError> {
+    let nodes = spans.nodes.iter().skip(first).enumerate();
+    let positions: Vec<usize> = nodes
+        .filter(|(_, node)| node.is_database)
+        .map(|(position, _)| position)
+        .collect();
+    if positions.is_empty() {
+        return Ok(());
+    }
+    // One code per database call. The first name stays.
+    let fill = |names: &mut [u32], codes: Option<Vec<u32>>| {
+        let codes = codes.unwrap_or_default();
+        for (name, position) in names
+            .iter_mut()
+            .zip(&positions)
+            .filter(|(name, _)| **name == MISSING_CODE)
+        {
+            *name = codes
+                .get(*position)
+                .copied()
+                .filter(|code| is_name(*code))
+                .unwrap_or(MISSING_CODE);
+        }
+    };
+    let [mut hosts, mut systems, mut ports] = std::array::from_fn(|_| vec![MISSING_CODE; positions.len()]);
+    let servers = spans.load_codes(source, matched, &unbucketed_key(Column::span(SERVER_ADDRESS_KEY)))?;
+    fill(&mut hosts, servers);
+    if hosts.contains(&MISSING_CODE) {
+        fill(&mut hosts, address_codes(spans, source, matched)?);
+        for column in OLD_HOST_KEYS.map(Column::span) {
+            fill(&mut hosts, spans.load_codes(source, matched, &unbucketed_key(column))?);
+        }
+    }
+    if hosts.contains(&MISSING_CODE) {
+        for column in DATABASE_SYSTEM_KEYS
+            .into_iter()
+            .flat_map(|key| [Column::resource(key), Column::span(key)])
+        {
+            fill(
+                &mut systems,
+                spans.load_codes(source, matched, &unbucketed_key(column))?,
+            );
+        }
+    }
+    let distinct_hosts: HashSet<u32> = hosts.iter().copied().collect();
+    if distinct_hosts.iter().any(|host| is_loopback(&spans.values.text(*host))) {
+        for column in PORT_KEYS.map(Column::span) {
+            fill(&mut ports, spans.load_codes(source, matched, &unbucketed_key(column))?);
+        }
+    }
+    let mut names: HashMap<[u32; 4], u32> = HashMap::new();
+    for (index, position) in positions.iter().enumerate() {
+        let node = &mut spans.nodes[first + position];
+        let parts = [node.peer, systems[index], hosts[index], ports[index]];
+        node.peer = *names.entry(parts).or_insert_with(|| {
+            let [name, system, host, port] = parts.map(|code| spans.values.text(code));
+            let name = stored_database_name(&name, &system, &host, &port);
+            spans.values.intern(GroupKeyValue::Text(&name))
         });
     }
     Ok(())

@@ -13,7 +13,7 @@ use common_model::span::parents::ParentRef;
 use common_model::span::{SpanKind, StatusCode};
 use common_model::time::UnixNanos;
 use common_model::value::AttrValue;
-use common_plan::query::graph::{GraphSpan, ServiceGraphQuery};
+use common_plan::query::graph::{ENVIRONMENT_KEYS, GraphSpan, ServiceGraphQuery};
 use common_plan::query::{Column, GroupKey, SpanField};
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::compact_ints::{OffsetInt as _, with_offsets};
@@ -46,13 +46,15 @@ pub(super) struct GraphSpanList {
     pub(super) rollup_codes: Option<Vec<RollupCodes>>,
 }
 
-/// The codes of what a rollup records about the span that represents a call.
+/// The codes of what a rollup records about the spans of a call.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub(super) struct RollupCodes {
     /// The code of the span's encoded [dimensions](call_dimensions).
     pub(super) dimensions: u32,
     /// The code of the span's name, if it is a consumer.
     pub(super) consumer_name: Option<u32>,
+    /// The codes of the span's [`ENVIRONMENT_KEYS`]. A call has those of its client span.
+    pub(super) environment: [u32; 2],
 }
 
 impl GraphSpanList {
@@ -170,10 +172,17 @@ impl GraphSpanList {
             let name = unbucketed_key(Column::Field(SpanField::Name));
             names = self.load_codes(source, matched, &name)?.unwrap_or_default();
         }
+        let mut environments = [Vec::new(), Vec::new()];
+        for (codes, key) in environments.iter_mut().zip(ENVIRONMENT_KEYS) {
+            let key = unbucketed_key(Column::resource(key));
+            *codes = self.load_codes(source, matched, &key)?.unwrap_or_default();
+        }
+        let code_at = |codes: &[u32], position: usize| codes.get(position).copied().unwrap_or(MISSING_CODE);
         let spans = self.nodes.iter().skip(first).zip(indexes).enumerate();
         let added = spans.map(|(position, (node, index))| RollupCodes {
             dimensions: codes[index as usize],
-            consumer_name: is_consumer(node).then(|| names.get(position).copied().unwrap_or(MISSING_CODE)),
+            consumer_name: is_consumer(node).then(|| code_at(&names, position)),
+            environment: environments.each_ref().map(|codes| code_at(codes, position)),
         });
         self.rollup_codes.get_or_insert_default().extend(added);
         Ok(())
@@ -199,6 +208,7 @@ impl GraphSpanList {
         for span in self.rollup_codes.iter_mut().flatten() {
             recode(&mut span.dimensions);
             span.consumer_name.iter_mut().for_each(recode);
+            span.environment.iter_mut().for_each(recode);
         }
         self.values = ValueInterner::new();
     }

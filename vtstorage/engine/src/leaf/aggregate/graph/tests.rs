@@ -44,7 +44,7 @@ fn query() -> impl Strategy<Value = ServiceGraphQuery> {
 
 /// Gives some spans attributes that name their peer. Only client and server spans share ids.
 fn with_peer_attributes(spans: Vec<Span>, names: &[usize]) -> Vec<Span> {
-    const KEYS: [&str; 10] = [
+    const KEYS: [&str; 12] = [
         "db.namespace",
         "db.name",
         "db.system",
@@ -55,6 +55,8 @@ fn with_peer_attributes(spans: Vec<Span>, names: &[usize]) -> Vec<Span> {
         PEER_PORT_KEY,
         "net.peer.name",
         "http.url",
+        "db.name",
+        "net.peer.ip",
     ];
     let mut ids = HashSet::new();
     let mut spans = distinct(spans);

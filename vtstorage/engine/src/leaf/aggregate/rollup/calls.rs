@@ -11,7 +11,9 @@ use crate::leaf::weights::RowWeight;
 use common_model::span::SpanKind;
 use common_plan::contract::QueryContext;
 use common_plan::query::eval::{self, CompiledFilter};
-use common_plan::query::graph::{CallFunction, CallKey, CallMeasurement, CallSide, ServiceGraphQuery};
+use common_plan::query::graph::{
+    CallFunction, CallKey, CallMeasurement, CallSide, ServiceGraphQuery, environment_keys,
+};
 use common_plan::query::parts::TimeRanges;
 use common_plan::query::{Column, GroupKeyValue, Predicate, SpanField, SpanFilter, trace_sample};
 use hashbrown::HashMap;
@@ -75,6 +77,8 @@ struct CallKeyParts<'k> {
     edge: &'k [u8],
     /// The encoded [`SpanSeries`] of the span that represents the call, without details.
     dimensions: &'k [u8],
+    /// The values of the client's [`environment_keys`].
+    client_environment: &'k [u8],
 }
 
 impl CallSeries {
@@ -94,6 +98,7 @@ impl CallSeries {
         self,
         group_key: &[u8],
         dimensions: &[u8],
+        client_environment: &[u8],
         consumer_name: Option<&[u8]>,
     ) -> Result<Vec<OwnedSeriesKey>, StorageError> {
         let values: Vec<Vec<u8>> = GroupKeyValue::decode_key(group_key)
@@ -107,6 +112,7 @@ impl CallSeries {
                 details,
                 edge: &edge.concat(),
                 dimensions,
+                client_environment,
             };
             Ok(OwnedSeriesKey {
                 service: encode(&(details, edge.get(service)))?,
@@ -131,7 +137,7 @@ impl CallSeries {
 
 /// Where a series has the value of one of a plan's group keys.
 enum CallKeySource {
-    /// An index into the values of the edge, followed by those of the details.
+    /// An index into the values of the edge, followed by the client's environment and the details.
     Stored(usize),
     /// A dimension of the span that represents the call.
     Dimension(CallKey),
@@ -160,8 +166,9 @@ impl CallSeriesMatcher {
     }
 
     fn match_series(&self, key: SeriesKey<'_>) -> Option<MatchedSeries> {
-        let (CallKeyParts { series, edge, .. }, span) = self.select(key)?;
-        let stored = [edge, key.details].concat();
+        let (parts, span) = self.select(key)?;
+        let series = parts.series;
+        let stored = [parts.edge, parts.client_environment, key.details].concat();
         let stored: Vec<GroupKeyValue<'_>> = GroupKeyValue::decode_key(&stored).collect();
         let key_value = |source: &CallKeySource| {
             let mut bytes = Vec::new();
@@ -195,20 +202,23 @@ pub(in crate::leaf::aggregate) fn plan_for_calls(
         return None;
     }
     let name = CallKey::new(CallSide::Call, Column::Field(SpanField::Name));
-    let (details, stored_keys) = if graph_query.by.contains(&name) && selects_only_consumers(filter) {
+    let (details, detail_keys) = if graph_query.by.contains(&name) && selects_only_consumers(filter) {
         (CallDetails::ConsumerName, vec![name])
     } else {
         (CallDetails::Graph, ServiceGraphQuery::details().by)
     };
+    let common_keys = environment_keys(CallSide::Client);
     let mut key_sources: Vec<CallKeySource> = (0..EDGE_KEY_COUNT).map(CallKeySource::Stored).collect();
     let mut keys: Vec<KeyPart> = key_sources.iter().map(|_| KeyPart::Series).collect();
     let mut projection = Projection::Services;
     for by in &graph_query.by {
         if by.side != CallSide::Client && dimensions.contains(&by.key.column) {
             key_sources.push(CallKeySource::Dimension(by.clone()));
-        } else if let Some(index) = stored_keys.iter().position(|stored| stored == by) {
+        } else if let Some(index) = common_keys.iter().chain(&detail_keys).position(|stored| stored == by) {
             key_sources.push(CallKeySource::Stored(EDGE_KEY_COUNT + index));
-            projection = Projection::Operations;
+            if index >= common_keys.len() {
+                projection = Projection::Operations;
+            }
         } else {
             keys.push(KeyPart::time_bucket(&by.key).filter(|_| by.side == CallSide::Call)?);
             continue;

@@ -7,7 +7,7 @@ use common_plan::query::trace_sample;
 const SECOND: u64 = MINUTE / 60;
 const ENVIRONMENT: &str = "deployment.environment.name";
 
-/// Returns traces of one minute in two environments. In a third of them, the callee consumes a message.
+/// Returns traces of one minute that cross two environments. In a third of them, the callee consumes a message.
 fn busy_minute(consumer_name: impl Fn(u64) -> String) -> Vec<Span> {
     let spans_of = |number: u64| {
         let mut spans = trace(number);
@@ -16,7 +16,11 @@ fn busy_minute(consumer_name: impl Fn(u64) -> String) -> Vec<Span> {
             span.start = UnixNanos(first_start() + 1 + number * MINUTE / TRACES.end + offset * 1_000_000);
             span.end = UnixNanos(span.start.0 + duration);
             span.trace_state = "".into();
-            let environment = if number.is_multiple_of(4) { "test" } else { "prod" };
+            let environment = if number.is_multiple_of(4) == (offset < 2) {
+                "test"
+            } else {
+                "prod"
+            };
             let attributes = &mut Arc::make_mut(&mut span.resource).attributes;
             attributes.push(Attribute::new(ENVIRONMENT, environment));
         }
@@ -68,6 +72,7 @@ async fn graphs_can_be_filtered_and_grouped_by_dimensions() {
         filtered(SpanFilter::without_parent()),
         by_environment(CallSide::Call),
         by_environment(CallSide::Server),
+        by_environment(CallSide::Client),
         waits_by_operation(),
     ] {
         assert!(compare(&engine, &plan, &extent).await > 0, "{plan:?}");
@@ -76,7 +81,8 @@ async fn graphs_can_be_filtered_and_grouped_by_dimensions() {
         filter: SpanFilter::All,
         ..waits_by_operation()
     };
-    for plan in [by_environment(CallSide::Client), all_operations] {
+    let client_version = CallKey::new(CallSide::Client, Column::resource("service.version"));
+    for plan in [graph(SpanFilter::All, vec![client_version]), all_operations] {
         assert_eq!(compare(&engine, &plan, &extent).await, 0, "{plan:?}");
     }
 }

@@ -1,0 +1,90 @@
+//! The names of databases. Clients such as Grafana know a node only by its name, so a name must tell a database from
+//! other databases and from services. It is extended only where it would not: most graphs keep the names that Tempo
+//! gives them.
+
+use super::ConnectionType;
+use crate::query::derived::with_loopback_port;
+use crate::query::{AggregateGroups, GroupKeyValue};
+use hashbrown::HashSet;
+use std::collections::BTreeMap;
+
+/// Separates a database's own name from its system in the results of stores.
+const SYSTEM_SEPARATOR: &str = " · ";
+
+/// Returns the name that a store gives to a database without a peer service. Only `name` must not be empty.
+pub fn stored_database_name(name: &str, system: &str, host: &str, port: &str) -> String {
+    if !host.is_empty() {
+        with_loopback_port(host.to_owned(), || (!port.is_empty()).then(|| port.to_owned()))
+    } else if system.is_empty() || system == name {
+        name.to_owned()
+    } else {
+        format!("{name}{SYSTEM_SEPARATOR}{system}")
+    }
+}
+
+/// Returns the name of a database that shares `name` with another node.
+pub(super) fn qualified_name(name: &str, qualifier: &str) -> String {
+    format!("{name} ({qualifier})")
+}
+
+/// The qualifier of a database that has the name of a service.
+pub(super) const DATABASE_QUALIFIER: &str = "database";
+
+/// Gives the databases in the merged result of all stores the names of their nodes.
+pub fn name_databases(groups: AggregateGroups) -> AggregateGroups {
+    let names = changed_names(&groups);
+    if names.is_empty() {
+        return groups;
+    }
+    let width = groups.key(0).count();
+    groups.regroup(width, |key| {
+        let mut key: Vec<GroupKeyValue<'_>> = key.to_vec();
+        if let [_, server, connection, ..] = key.as_mut_slice()
+            && *connection == ConnectionType::Database.key()
+            && let Some(name) = names.get(&*server.text())
+        {
+            *server = GroupKeyValue::Text(name);
+        }
+        Some(key.into_iter().flat_map(GroupKeyValue::to_bytes).collect())
+    })
+}
+
+/// Maps the stored names of databases to those of their nodes, where they differ.
+fn changed_names(groups: &AggregateGroups) -> BTreeMap<String, String> {
+    let (mut databases, mut services) = (HashSet::new(), HashSet::new());
+    for group in 0..groups.len() {
+        let mut key = groups.key(group);
+        let (Some(client), Some(server), Some(connection)) =
+            (key.next(), key.next(), key.next().and_then(ConnectionType::from_key))
+        else {
+            continue;
+        };
+        if connection.has_client_span() {
+            services.insert(client.text());
+        }
+        if connection == ConnectionType::Database {
+            databases.insert(server.text());
+        } else if connection.has_server_span() {
+            services.insert(server.text());
+        }
+    }
+    let mut system_counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for (name, _) in databases
+        .iter()
+        .filter_map(|stored| stored.split_once(SYSTEM_SEPARATOR))
+    {
+        *system_counts.entry(name).or_default() += 1;
+    }
+    let node_name = |stored: &str| {
+        let (name, system) = stored.split_once(SYSTEM_SEPARATOR).unwrap_or((stored, ""));
+        if !system.is_empty() && system_counts.get(name) > Some(&1) {
+            qualified_name(name, system)
+        } else if services.contains(name) {
+            qualified_name(name, DATABASE_QUALIFIER)
+        } else {
+            name.to_owned()
+        }
+    };
+    let names = databases.iter().map(|stored| (stored.to_string(), node_name(stored)));
+    names.filter(|(stored, name)| stored != name).collect()
+}

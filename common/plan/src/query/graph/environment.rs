@@ -1,0 +1,122 @@
+//! The deployment environment of a call. It is that of the caller, so that the graph of an environment has all its
+//! dependencies. If the caller records no span or no environment, it is that of the callee.
+//!
+//! Stores apply a filter to one span of a call. So they are asked to group by the environments of both sides instead,
+//! and the querying node selects and merges the groups.
+
+use super::{CallKey, CallSide, KEY_PREFIX_LEN};
+use crate::contract::QueryError;
+use crate::query::eval::{self, ColumnValue, CompiledFilter};
+use crate::query::{
+    AggregateGroups, AttrLevel, Column, ColumnAccess, GroupKeyValue, QueryPlan, QueryShape, SpanFilter,
+};
+use common_model::value::AttrValue;
+
+/// Resource attributes, of which the first one with a value counts.
+pub const ENVIRONMENT_KEYS: [&str; 2] = ["deployment.environment.name", "deployment.environment"];
+
+/// Returns the group keys for the environment of one side of a call.
+pub fn environment_keys(side: CallSide) -> [CallKey; 2] {
+    ENVIRONMENT_KEYS.map(|key| CallKey::new(side, Column::resource(key)))
+}
+
+/// Returns the position of a column's key in [`ENVIRONMENT_KEYS`].
+fn environment_index(column: &Column) -> Option<usize> {
+    let Column::Attr {
+        level: AttrLevel::Resource,
+        key,
+    } = column
+    else {
+        return None;
+    };
+    ENVIRONMENT_KEYS.iter().position(|known| **known == **key)
+}
+
+/// True if a filter reads the environment.
+pub fn tests_environment(filter: &SpanFilter) -> bool {
+    let mut found = false;
+    filter.for_each_column(&mut |column| found |= environment_index(column).is_some());
+    found
+}
+
+/// Splits a filter into the conditions that test only the environment, and the others.
+pub fn split_environment_conditions(filter: &SpanFilter) -> (SpanFilter, SpanFilter) {
+    let mut tests_only_environment = true;
+    filter.for_each_column(&mut |column| tests_only_environment &= environment_index(column).is_some());
+    match filter {
+        _ if tests_only_environment => (filter.clone(), SpanFilter::All),
+        SpanFilter::And(parts) => parts
+            .iter()
+            .map(split_environment_conditions)
+            .fold((SpanFilter::All, SpanFilter::All), |(environment, others), part| {
+                (environment.and(part.0), others.and(part.1))
+            }),
+        _ => (SpanFilter::All, filter.clone()),
+    }
+}
+
+/// What a plan asks about the environments of calls.
+pub struct CallEnvironments {
+    condition: CompiledFilter,
+    /// For each value in a group key of the original plan, the index into [`ENVIRONMENT_KEYS`] that it stands for.
+    key_indexes: Vec<Option<usize>>,
+}
+
+impl CallEnvironments {
+    /// Rewrites a plan for a service graph that selects or groups by environment. Leaves any other plan as it is.
+    ///
+    /// # Errors
+    /// Fails if the plan is invalid.
+    pub fn take_from(plan: &mut QueryPlan) -> Result<Option<Self>, QueryError> {
+        let QueryShape::ServiceGraph(query) = &mut plan.shape else {
+            return Ok(None);
+        };
+        let of_call = environment_keys(CallSide::Call);
+        let index_of = |by: &CallKey| of_call.iter().position(|key| key == by);
+        let mut key_indexes = vec![None; KEY_PREFIX_LEN];
+        key_indexes.extend(query.by.iter().map(index_of));
+        let (condition, others) = split_environment_conditions(&plan.filter);
+        if !tests_environment(&condition) && key_indexes.iter().all(Option::is_none) {
+            return Ok(None);
+        }
+        condition.check_span_level()?;
+        plan.filter = others;
+        query.by.extend(environment_keys(CallSide::Client));
+        query.by.extend(of_call);
+        let condition = condition.compile()?;
+        Ok(Some(Self { condition, key_indexes }))
+    }
+
+    /// Converts the result of the rewritten plan to that of the original one.
+    pub fn apply(&self, groups: AggregateGroups) -> AggregateGroups {
+        let width = self.key_indexes.len();
+        groups.regroup(width, |key| {
+            let &[client, old_client, call, old_call] = key.get(width..)? else {
+                return None;
+            };
+            let is_unset = |value| matches!(value, GroupKeyValue::Missing | GroupKeyValue::Text(""));
+            let environment = if is_unset(client) && is_unset(old_client) {
+                [call, old_call]
+            } else {
+                [client, old_client]
+            };
+            let mut new_key = Vec::new();
+            for (value, index) in key.iter().zip(&self.key_indexes) {
+                index.map_or(*value, |index| environment[index]).write(&mut new_key);
+            }
+            eval::matches(&self.condition, &EnvironmentValues(environment)).then_some(new_key)
+        })
+    }
+}
+
+/// The value of each of the [`ENVIRONMENT_KEYS`].
+struct EnvironmentValues<'k>([GroupKeyValue<'k>; 2]);
+
+impl ColumnAccess for EnvironmentValues<'_> {
+    fn any_value(&self, column: &Column, test: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool {
+        match environment_index(column).map(|index| self.0[index]) {
+            None | Some(GroupKeyValue::Missing) => false,
+            Some(value) => test(&ColumnValue::Attr(&AttrValue::Str(value.text().into()))),
+        }
+    }
+}
