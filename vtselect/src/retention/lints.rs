@@ -188,6 +188,7 @@ mod tests {
             warnings("{ span.user.tier = 1 && .team = 1 } >> { span.order.sum > 5 }"),
             ""
         );
+        assert_eq!(warnings("{ genai:model = `large` }"), "");
         assert!(warnings("{ status = error || span.user.teir = 1 }").ends_with("\"user.tier\" exists on spans"));
         assert!(warnings("{ span.team = 1 }").ends_with("\"team\" exists on resources"));
         assert!(warnings("{} >> { .colour = 1 }").ends_with("\"colour\", which no stored span has in that scope"));

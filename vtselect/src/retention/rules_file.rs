@@ -16,6 +16,7 @@ use common_plan::query::{QueryPlan, QueryShape, SpanFilter, TraceOrder};
 use common_server::tenancy::{TenantPattern, TenantPatternError};
 use serde::Deserialize;
 use toml::Spanned;
+use vtselect_genai::duplicates::inherit_models_in_traces;
 use vtselect_genai::{ModelPrices, UsageKeys};
 
 const EXAMPLE: &str = "  keep = [{ name = \"errors\", traceql = '{ derived:outcome = \"failed\" }' }]\n  rest = { full = \"2d\", one_in = 20 }";
@@ -212,6 +213,7 @@ impl RetentionRuleToml {
             return Err(RulesFileError::ReadsWeight);
         }
         prices.apply(&mut plan);
+        inherit_models_in_traces(&mut plan);
         keys.apply(&mut plan);
         plan.check()?;
         RetentionRule::new(name.clone(), self.parse_tenants()?, &plan)
@@ -257,6 +259,12 @@ impl RetentionRuleToml {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use common_memory_store::MemoryStore;
+    use common_model::ids::{RequestId, SpanId, TraceId};
+    use common_model::otlp::encode::protobuf;
+    use common_model::span::Span;
+    use common_model::value::Attribute;
+    use common_plan::contract::{BatchWrite, QueryContext, SpanSink as _, collect};
 
     const REST: &str = "rest = { full = \"2d\", one_in = 20 }\n";
 
@@ -276,6 +284,60 @@ mod tests {
                 .len(),
             1
         );
+    }
+
+    #[tokio::test]
+    async fn a_call_without_a_model_matches_with_that_of_an_enclosing_span() {
+        let model = |name: &str| Attribute::new("gen_ai.request.model", name);
+        let usage = || Attribute::new("gen_ai.usage.input_tokens", 1_000_000i64);
+        // Each span is the parent of the next.
+        let traces = [
+            vec![vec![model("large")], Vec::new(), vec![usage()]],
+            vec![vec![model("large")], vec![model("small")], vec![usage()]],
+            vec![vec![model("large")], vec![model("small"), usage()]],
+            vec![Vec::new(), vec![usage()]],
+            vec![vec![model("large"), usage()]],
+        ];
+        let mut spans = Vec::new();
+        for (trace, levels) in (1u8..).zip(traces) {
+            spans.extend((1u8..).zip(levels).map(|(id, attributes)| Span {
+                trace_id: TraceId([trace; 16]),
+                span_id: SpanId([id; 8]),
+                parent_span_id: (id > 1).then(|| SpanId([id - 1; 8])),
+                attributes,
+                ..Span::default()
+            }));
+        }
+        let store = MemoryStore::new();
+        let tenant = TenantId::default();
+        let otlp = protobuf(&spans);
+        let batch = BatchWrite {
+            tenant,
+            request_id: RequestId::from_body(tenant, &otlp),
+            otlp: otlp.into(),
+        };
+        store.write(batch).await.unwrap();
+
+        let prices = "model = [{ match = 'large', input = 10 }, { match = 'small', input = 1 }]";
+        let prices = ModelPrices::parse(prices).unwrap();
+        for (search, expected) in [
+            ("traceql = '{ genai:model = `large` }'", vec![1, 5]),
+            ("traceql = '{ genai:request_model = `small` }'", vec![2, 3]),
+            ("traceql = '{ genai:cost > 5 }'", vec![1, 5]),
+            ("traceql = '{} | sum(genai:cost) > 0.5'", vec![1, 2, 3, 5]),
+            ("logsql = '\"genai:model\":=small'", vec![2, 3]),
+        ] {
+            let text = format!("{REST}keep = [{{ name = 'a', {search} }}]");
+            let rules = parse(&text, &prices, &UsageKeys::from_spans(&spans)).unwrap();
+            let mut plan = rules.keep[0].search().unwrap();
+            if let QueryShape::Summaries(query) = &mut plan.shape {
+                query.limit = 10;
+            }
+            let result = collect(&store, plan, QueryContext::unlimited()).await.unwrap();
+            let mut kept = Vec::from_iter(result.into_summaries().unwrap().iter().map(|trace| trace.trace_id.0[0]));
+            kept.sort_unstable();
+            assert_eq!(kept, expected, "{search}");
+        }
     }
 
     #[test]

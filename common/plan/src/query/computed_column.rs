@@ -122,6 +122,10 @@ impl ComputedColumn {
         &self.0.name
     }
 
+    pub fn expr(&self) -> &SpanExpr {
+        &self.0.expr
+    }
+
     /// Returns a column with the same name, whose expression is derived from this one's.
     pub fn map_expr(&self, map: impl FnOnce(SpanExpr) -> SpanExpr) -> Self {
         Self::new(self.0.name.clone(), map(self.0.expr.clone()))

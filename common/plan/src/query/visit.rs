@@ -1,16 +1,78 @@
-//! A mutable visitor over all columns that a plan references.
+//! Visits and replaces the columns that a plan references.
 
 use super::parts::TraceGrouping;
 use super::traces::{SpanGroupsQuery, SpanSelector, SpanSetAggregate, SpanSetScalar, SpanSetStage};
 use super::usage::UsageQuery;
 use super::{
-    AggregateQuery, Column, QueryPlan, QueryShape, RowOrder, RowProjection, RowsQuery, SpanExpr, SpanFilter,
+    AggregateQuery, Column, Predicate, QueryPlan, QueryShape, RowOrder, RowProjection, RowsQuery, SpanExpr, SpanFilter,
     TrackedFieldValues,
 };
 
 type ColumnVisitor<'v> = dyn FnMut(&mut Column) + 'v;
 
+/// Returns the expression that replaces a column, if any.
+type ColumnSubstitution<'s> = dyn Fn(&Column) -> Option<SpanExpr> + 's;
+
+/// Visits the leaves of filters and expressions.
+trait LeafVisitor {
+    /// Called for each [`SpanFilter::Test`].
+    fn visit_test(&mut self, test: &mut SpanFilter);
+    /// Called for each [`SpanExpr::Column`].
+    fn visit_value(&mut self, value: &mut SpanExpr);
+}
+
+impl LeafVisitor for ColumnVisitor<'_> {
+    fn visit_test(&mut self, test: &mut SpanFilter) {
+        if let SpanFilter::Test(column, _) = test {
+            self(column);
+        }
+    }
+
+    fn visit_value(&mut self, value: &mut SpanExpr) {
+        if let SpanExpr::Column(column) = value {
+            self(column);
+        }
+    }
+}
+
+struct Substituter<'s>(&'s ColumnSubstitution<'s>);
+
+impl LeafVisitor for Substituter<'_> {
+    fn visit_test(&mut self, test: &mut SpanFilter) {
+        let SpanFilter::Test(column, predicate) = test else {
+            return;
+        };
+        let Some(expr) = (self.0)(column) else { return };
+        let predicate = predicate.clone();
+        *test = match expr {
+            // Stores skip spans by the condition. Only `Predicate::Field` can match a missing value.
+            SpanExpr::When(args) if !matches!(predicate, Predicate::Field(_)) => {
+                let (condition, value) = *args;
+                condition.and(SpanFilter::Value(Box::new((value, predicate))))
+            }
+            expr => SpanFilter::Value(Box::new((expr, predicate))),
+        };
+    }
+
+    fn visit_value(&mut self, value: &mut SpanExpr) {
+        if let SpanExpr::Column(column) = value
+            && let Some(expr) = (self.0)(column)
+        {
+            *value = expr;
+        }
+    }
+}
+
 impl QueryPlan {
+    /// Replaces columns with expressions in the conditions of a [`QueryShape::Summaries`]. Unlike a column, an expression
+    /// may read other spans of the trace. Other shapes are left as they are.
+    pub fn substitute_columns(&mut self, substitution: &ColumnSubstitution<'_>) {
+        if let QueryShape::Summaries(query) = &mut self.shape {
+            visit_filter(&mut self.filter, &mut Substituter(substitution));
+            visit_stages(&mut query.stages, &mut Substituter(substitution));
+        }
+    }
+
     /// Calls `visit` for each column, which it may replace. Does not descend into computed columns.
     pub fn for_each_column_mut(&mut self, visit: &mut ColumnVisitor<'_>) {
         visit_filter(&mut self.filter, visit);
@@ -48,6 +110,11 @@ impl QueryPlan {
 }
 
 impl SpanExpr {
+    /// See [`QueryPlan::substitute_columns`].
+    pub fn substitute_columns(&mut self, substitution: &ColumnSubstitution<'_>) {
+        visit_expr(self, &mut Substituter(substitution));
+    }
+
     /// See [`QueryPlan::for_each_column_mut`].
     pub fn for_each_column_mut(&mut self, visit: &mut ColumnVisitor<'_>) {
         visit_expr(self, visit);
@@ -90,7 +157,7 @@ fn visit_fields(fields: &mut [TrackedFieldValues], visit: &mut ColumnVisitor<'_>
     }
 }
 
-fn visit_stages(stages: &mut [SpanSetStage], visit: &mut ColumnVisitor<'_>) {
+fn visit_stages<V: LeafVisitor + ?Sized>(stages: &mut [SpanSetStage], visit: &mut V) {
     for stage in stages {
         match stage {
             SpanSetStage::Select(selector) => visit_selector(selector, visit),
@@ -104,7 +171,7 @@ fn visit_stages(stages: &mut [SpanSetStage], visit: &mut ColumnVisitor<'_>) {
     }
 }
 
-fn visit_selector(selector: &mut SpanSelector, visit: &mut ColumnVisitor<'_>) {
+fn visit_selector<V: LeafVisitor + ?Sized>(selector: &mut SpanSelector, visit: &mut V) {
     match selector {
         SpanSelector::Spans(filter) => visit_filter(filter, visit),
         SpanSelector::Stages(stages) => visit_stages(stages, visit),
@@ -115,7 +182,7 @@ fn visit_selector(selector: &mut SpanSelector, visit: &mut ColumnVisitor<'_>) {
     }
 }
 
-fn visit_scalar(scalar: &mut SpanSetScalar, visit: &mut ColumnVisitor<'_>) {
+fn visit_scalar<V: LeafVisitor + ?Sized>(scalar: &mut SpanSetScalar, visit: &mut V) {
     use SpanSetAggregate::{Average, Count, Greatest, Least, Sum};
     match scalar {
         SpanSetScalar::Value(_) | SpanSetScalar::Aggregate(Count, _) => {}
@@ -131,14 +198,14 @@ fn visit_scalar(scalar: &mut SpanSetScalar, visit: &mut ColumnVisitor<'_>) {
     }
 }
 
-fn visit_filter(filter: &mut SpanFilter, visit: &mut ColumnVisitor<'_>) {
+fn visit_filter<V: LeafVisitor + ?Sized>(filter: &mut SpanFilter, visit: &mut V) {
     match filter {
         SpanFilter::All | SpanFilter::None => {}
         SpanFilter::And(filters) | SpanFilter::Or(filters) => {
             filters.iter_mut().for_each(|filter| visit_filter(filter, visit))
         }
         SpanFilter::Not(filter) => visit_filter(filter, visit),
-        SpanFilter::Test(column, _) => visit(column),
+        SpanFilter::Test(..) => visit.visit_test(filter),
         SpanFilter::Value(test) => visit_expr(&mut test.0, visit),
         SpanFilter::Compare(sides) => {
             visit_expr(&mut sides.0, visit);
@@ -147,10 +214,10 @@ fn visit_filter(filter: &mut SpanFilter, visit: &mut ColumnVisitor<'_>) {
     }
 }
 
-fn visit_expr(expr: &mut SpanExpr, visit: &mut ColumnVisitor<'_>) {
+fn visit_expr<V: LeafVisitor + ?Sized>(expr: &mut SpanExpr, visit: &mut V) {
     match expr {
         SpanExpr::Value(_) | SpanExpr::Trace(_) => {}
-        SpanExpr::Column(column) => visit(column),
+        SpanExpr::Column(_) => visit.visit_value(expr),
         SpanExpr::First(parts) | SpanExpr::Any(parts) => parts.iter_mut().for_each(|part| visit_expr(part, visit)),
         SpanExpr::Arithmetic(_, sides) => {
             visit_expr(&mut sides.0, visit);

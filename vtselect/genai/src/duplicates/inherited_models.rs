@@ -1,13 +1,13 @@
 //! Gives a model, and thereby a price, to calls whose model only an enclosing span names. Like duplicates, these calls
 //! are found in whole traces and then listed in the query's plan.
 
-use super::lookup::CallSpan;
+use super::lookup::{CallSpan, enclosing_model};
 use super::{CallReporter, MAX_EXCLUDED_REPORTERS, MAX_LISTED_SPANS, list_spans};
-use crate::expr::{constant, has_attribute};
+use crate::expr::{constant, has_attribute, reads_column};
 use crate::role;
 use common_model::ids::{SpanId, TraceId};
 use common_plan::contract::QueryError;
-use common_plan::query::{AggregateGroups, ComputedColumn, SpanExpr, SpanFilter};
+use common_plan::query::{AggregateGroups, Column, ComputedColumn, QueryPlan, SpanExpr, SpanFilter};
 use common_plan::schedule::maybe_yield;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,6 +23,35 @@ pub(super) fn inherits_model() -> SpanFilter {
 /// The column that formulas read. It has no values until [`DuplicateFilter`](super::DuplicateFilter) replaces it.
 pub(crate) fn inherited_model() -> ComputedColumn {
     ComputedColumn::new("GenAI inherited model", SpanExpr::First(Vec::new()))
+}
+
+/// Makes a trace search find inherited models by itself, for a plan that is stored and later runs without lookups. Prices
+/// must be applied before, and usage keys afterwards.
+pub fn inherit_models_in_traces(plan: &mut QueryPlan) {
+    plan.substitute_columns(&with_enclosing_model);
+}
+
+/// Returns an expression for a column that depends on the inherited model, and `None` for any other.
+fn with_enclosing_model(column: &Column) -> Option<SpanExpr> {
+    let Column::Computed(computed) = column else {
+        return None;
+    };
+    let mut expr = if *computed == inherited_model() {
+        SpanExpr::when(inherits_model(), enclosing_model())
+    } else if reads_column(column, &[inherited_model()]) {
+        computed.expr().clone()
+    } else {
+        return None;
+    };
+    expr.substitute_columns(&with_enclosing_model);
+    // Attributes outside computed columns are taken for the user's own, and cause a warning if no span has them.
+    expr.for_each_column_mut(&mut |input| {
+        if let Column::Attr { key, .. } = input {
+            let name = format!("GenAI attribute {key}");
+            *input = Column::Computed(ComputedColumn::new(name, input.clone().into()));
+        }
+    });
+    Some(expr)
 }
 
 type CallsByModel = BTreeMap<String, BTreeSet<(TraceId, SpanId)>>;

@@ -91,6 +91,12 @@ fn subject_column() -> Column {
     computed("GenAI subject", SpanExpr::First(names.collect()))
 }
 
+/// The model of the nearest ancestor that names one.
+pub(super) fn enclosing_model() -> SpanExpr {
+    let ancestor = (role::has_model(), subject_column().into());
+    SpanExpr::Related(SpanRelation::Descendant, Box::new(ancestor))
+}
+
 /// The id of a tool call or of a model's response.
 pub(super) fn call_id_column() -> Column {
     let tool_call_ids = across_conventions(|convention| convention.tool_call_id).map(unless_empty);
@@ -360,7 +366,7 @@ impl<'g> CallSpan<'g> {
             field(SpanField::SpanId),
             of_ancestor(is_actor, field(SpanField::SpanId)),
             of_ancestor(role::is_one_of(MODEL_ROLES), field(SpanField::SpanId)),
-            of_ancestor(role::has_model(), subject_column().into()),
+            enclosing_model(),
             field(SpanField::Start),
             field(SpanField::Duration),
             role::column().into(),

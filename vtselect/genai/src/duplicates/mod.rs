@@ -11,8 +11,8 @@ mod lookup;
 mod matching;
 
 pub use across_traces::{recent_calls_plan, repeated_call_warning};
-pub use inherited_models::InheritedModels;
 pub(crate) use inherited_models::inherited_model;
+pub use inherited_models::{InheritedModels, inherit_models_in_traces};
 pub(crate) use lookup::without_computed_columns;
 pub use lookup::{
     CallReporter, call_counts_by_reporter, candidates_plan, range_of_calls, range_plan, reporters_plan, suspect_traces,
