@@ -1,7 +1,8 @@
 //! Groupings with more crossing traces than the budget allows.
 
-use super::fixture::{MemberStore, TENANT, client_span, request, server_span, service, union_of};
+use super::fixture::{MemberStore, TENANT, client_span, request, run, server_span, service, union_of};
 use super::plans::{children, counts_by_root, graph, plan};
+use common_model::ids::SpanId;
 use common_model::span::{Span, StatusCode};
 use common_model::value::Attribute;
 use common_plan::contract::{CaveatReason, QueryContext, QueryError, collect};
@@ -100,10 +101,46 @@ async fn a_structural_count_is_estimated() {
 }
 
 #[tokio::test]
-async fn a_request_for_an_exact_result_fails() {
+async fn a_request_for_an_exact_result_fetches_all_listed_traces_or_fails() {
     let mut request = request(&[]);
     request.allow_partial = Some(false);
     let source = UnionSource::new(federation(FEW_FETCHED).await, TENANT, &request);
+    let groups = run(&source, &plan(counts_by_root(children()))).await;
+    assert_eq!(count(&groups.into_groups().unwrap(), 0, 0), CROSSING_CALLS + 1);
+    let source = UnionSource::new(federation(FEW_LISTED).await, TENANT, &request);
     let outcome = collect(&source, plan(graph()), QueryContext::unlimited()).await;
     assert!(matches!(outcome, Err(QueryError::Unavailable(_))), "{outcome:?}");
+}
+
+/// Returns `traces` traces that start in the EU. The first `crossing` of them have a child and another root in the US.
+async fn with_two_roots(traces: u64, crossing: u64, budget: CrossingBudget) -> Arc<Federation> {
+    let eu = Vec::from_iter((0..traces).map(client_span));
+    let second_root = |trace| Span {
+        span_id: SpanId([3; 8]),
+        ..client_span(trace)
+    };
+    let us = Vec::from_iter((0..crossing).flat_map(|trace| [second_root(trace), server_span(trace)]));
+    let members = vec![
+        MemberStore::with_spans(&eu).await.member("eu"),
+        MemberStore::with_spans(&us).await.member("us"),
+    ];
+    Arc::new(Federation::new(members, budget))
+}
+
+#[tokio::test]
+async fn a_trace_with_a_root_in_each_member_is_joined_among_more_candidates_than_can_be_fetched() {
+    let budget = CrossingBudget {
+        fetched_traces: 10,
+        ..CrossingBudget::default()
+    };
+    let source = union_of(&with_two_roots(100, 3, budget).await, &[]);
+    let groups = run(&source, &plan(counts_by_root(children()))).await;
+    assert_eq!(count(&groups.into_groups().unwrap(), 0, 0), 3);
+}
+
+#[tokio::test]
+async fn many_traces_with_a_root_in_each_member_are_estimated_if_they_cannot_be_listed() {
+    let federation = with_two_roots(1_200, 1_200, FEW_LISTED).await;
+    let groups = estimate(&federation, counts_by_root(children())).await;
+    assert!(count(&groups, 0, 0).abs_diff(1_200) < 600);
 }

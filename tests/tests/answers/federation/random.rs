@@ -23,7 +23,7 @@ const MEMBER_NAMES: [&str; 4] = [LOCAL_MEMBER, "eu", "us", "asia"];
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum BudgetSize {
     Default,
-    /// Just enough to fetch each crossing trace once. Groupings with more candidates list the rootless traces instead.
+    /// Just enough to fetch each crossing trace once.
     Medium,
     Tiny,
 }

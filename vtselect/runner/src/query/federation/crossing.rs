@@ -6,7 +6,7 @@ use super::windows;
 use crate::query::split_traces::{FetchedTraces, TRACES_PER_BATCH, TraceFetcher};
 use common_macros::boxed_async;
 use common_model::ids::TraceId;
-use common_model::time::{TimeRange, UnixNanos};
+use common_model::time::TimeRange;
 use common_plan::contract::{CaveatReason, QueryContext, QueryError};
 use common_plan::query::parts::PartQuery;
 use common_plan::query::traces::TraceHorizon;
@@ -78,6 +78,17 @@ pub(super) fn exceeded_budget() -> QueryError {
     QueryError::Unavailable(EXCEEDED_BUDGET.to_owned())
 }
 
+/// Returns the number of crossing traces that a plan may fetch. Without an estimate to fall back on, it continues for as
+/// long as it has time.
+pub(super) fn max_fetched_traces(fanout: &Fanout) -> usize {
+    let budget = fanout.budget;
+    if fanout.must_be_exact {
+        budget.fetched_traces.max(budget.listed_traces)
+    } else {
+        budget.fetched_traces
+    }
+}
+
 /// Adds the caveat of an exceeded budget, or fails if the request needs an exact result.
 pub(super) fn report_exceeded_budget(fanout: &Fanout) -> Result<(), QueryError> {
     if fanout.must_be_exact {
@@ -90,9 +101,18 @@ pub(super) fn report_exceeded_budget(fanout: &Fanout) -> Result<(), QueryError> 
 
 /// Runs plans that list traces. Returns `None` if the targets list more than `limit` together.
 pub(super) async fn list(fanout: &Fanout, plans: TargetPlans, limit: usize) -> Result<Option<TraceLists>, QueryError> {
-    let lists = to_lists(fanout.collect_each(plans).await?)?;
-    let distinct: BTreeSet<&TraceId> = lists.iter().flatten().collect();
-    Ok((distinct.len() <= limit).then_some(lists))
+    let lists = list_some(fanout, plans).await?;
+    Ok(fits(&lists, limit).then_some(lists))
+}
+
+/// Runs plans that list traces. A list is incomplete if it exceeds the limit of its plan.
+pub(super) async fn list_some(fanout: &Fanout, plans: TargetPlans) -> Result<TraceLists, QueryError> {
+    to_lists(fanout.collect_each(plans).await?)
+}
+
+/// True if the lists have at most `limit` distinct traces.
+pub(super) fn fits(lists: &TraceLists, limit: usize) -> bool {
+    lists.iter().all(|list| list.len() <= limit) && BTreeSet::from_iter(lists.iter().flatten()).len() <= limit
 }
 
 fn to_lists(results: Vec<Option<QueryResult>>) -> Result<TraceLists, QueryError> {
@@ -105,28 +125,17 @@ fn to_lists(results: Vec<Option<QueryResult>>) -> Result<TraceLists, QueryError>
 }
 
 /// Returns the listed traces that cross. The lookups ignore windows, because a trace can continue across their ends.
-pub(super) async fn find(
-    fanout: &Fanout,
-    plan: &QueryPlan,
-    lists: &TraceLists,
-) -> Result<BTreeSet<TraceId>, QueryError> {
+pub(super) async fn find(fanout: &Fanout, lists: &TraceLists) -> Result<BTreeSet<TraceId>, QueryError> {
     let fanout = fanout.scoped();
-    let horizon = horizon(&fanout, plan).await;
     let mut lookups = Vec::new();
     for (index, target) in fanout.targets.iter().enumerate() {
         let ids = listed_by_others(lists, index);
         fanout
             .context
             .reserve(size_of_val(ids.as_slice()), "looking for crossing traces")?;
-        // The cost is the number of traces times the number of days, so it would grow with the retention.
-        let range = if ids.len() <= TRACES_PER_BATCH {
-            TimeRange::ALL
-        } else {
-            TimeRange::new(horizon.time, UnixNanos::MAX)
-        };
         let plans = ids.chunks(TRACES_PER_LOOKUP).map(|ids| QueryPlan {
             tenant: target.tenant,
-            range,
+            range: TimeRange::ALL,
             filter: SpanFilter::All,
             shape: QueryShape::Part(PartQuery::Stored(ids.to_vec())),
         });
@@ -135,7 +144,7 @@ pub(super) async fn find(
     let mut found = BTreeSet::new();
     while lookups.iter().any(|plans| !plans.is_empty()) {
         let plans = lookups.iter_mut().map(Vec::pop).collect();
-        found.extend(to_lists(fanout.collect_each(plans).await?)?.into_iter().flatten());
+        found.extend(list_some(&fanout, plans).await?.into_iter().flatten());
     }
     Ok(found)
 }

@@ -24,7 +24,7 @@ pub(super) struct Fanout {
     pub call: MemberCall,
     pub times: Arc<RequestTimes>,
     pub budget: CrossingBudget,
-    /// The request has refused partial results, so exceeding the budget is an error.
+    /// The request has refused partial results, or its client would not display a caveat, so exceeding the budget is an error.
     pub must_be_exact: bool,
 }
 

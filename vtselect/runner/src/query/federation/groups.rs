@@ -14,6 +14,10 @@ use common_plan::query::graph::CHILD_SEARCH_MARGIN;
 use common_plan::query::parts::{HiddenSpans, HiddenTraces, PartQuery, RestrictedQuery, TraceGrouping};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
 use futures::{StreamExt, TryStreamExt as _, stream};
+use std::collections::BTreeSet;
+
+/// The size of the sample that checks whether the rootless traces include all that cross.
+const CHECKED_CANDIDATES: usize = 1 << 10;
 
 /// Evaluates `plan`, whose shape is `grouping`.
 pub(super) async fn evaluate(
@@ -26,9 +30,10 @@ pub(super) async fn evaluate(
         return Ok(stream::iter([Ok(groups)]).boxed());
     }
     let deadline = crossing::deadline(fanout);
-    let found = crossing::within_budget(deadline, find_crossing(fanout.scoped(), plan)).await?;
-    let traces = match found.flatten() {
-        Some(traces) if traces.len() <= fanout.budget.fetched_traces => traces,
+    let search = async { tokio::join!(find_crossing(fanout.scoped(), plan), crossing::horizon(fanout, plan)).0 };
+    let found = crossing::within_budget(deadline, search).await?;
+    let traces = match found.flatten().map(Vec::from_iter) {
+        Some(traces) if traces.len() <= crossing::max_fetched_traces(fanout) => traces,
         too_many => return estimate::evaluate(fanout, plan, too_many).await,
     };
     let Some(groups) = crossing::within_budget(deadline, group_traces(&fanout.scoped(), plan, &traces)).await? else {
@@ -46,15 +51,6 @@ pub(super) async fn evaluate(
     Ok(own_part.chain(fanout.stream(fanout.clipped(&target_plan))).boxed())
 }
 
-/// Returns the crossing traces, or `None` if there are too many to list them.
-async fn find_crossing(fanout: Fanout, plan: &QueryPlan) -> Result<Option<Vec<TraceId>>, QueryError> {
-    let (lists, _) = tokio::join!(list_traces(&fanout, plan), crossing::horizon(&fanout, plan));
-    let Some(lists) = lists? else {
-        return Ok(None);
-    };
-    Ok(Some(Vec::from_iter(crossing::find(&fanout, plan, &lists).await?)))
-}
-
 async fn group_traces(fanout: &Fanout, plan: &QueryPlan, traces: &[TraceId]) -> Result<QueryResult, QueryError> {
     let horizon = crossing::horizon(fanout, plan).await;
     let mut groups = QueryResult::empty_for(plan);
@@ -68,13 +64,16 @@ async fn group_traces(fanout: &Fanout, plan: &QueryPlan, traces: &[TraceId]) -> 
     Ok(groups)
 }
 
-/// Lists the traces that may cross, or returns `None` if there are too many.
+/// Returns the crossing traces, or `None` if they cannot all be found.
 ///
-/// If all candidates of the plan could be fetched, they are the list. Otherwise it has the traces that lack their root
-/// in some target, which are few in any range unless many traces cross. Both are requested in the same round trip.
-async fn list_traces(fanout: &Fanout, plan: &QueryPlan) -> Result<Option<TraceLists>, QueryError> {
-    let max_candidates = fanout.budget.fetched_traces.min(fanout.budget.listed_traces);
-    let max_rootless = fanout.budget.listed_traces;
+/// If all candidates of the plan can be listed, they are looked up. Otherwise that is done for the traces that lack their
+/// root in some target, which are few in any range unless many traces cross. Both are requested in the same round trip.
+async fn find_crossing(fanout: Fanout, plan: &QueryPlan) -> Result<Option<BTreeSet<TraceId>>, QueryError> {
+    let budget = fanout.budget;
+    // Each target looks up the candidates of all others.
+    let max_candidates = (budget.listed_traces / fanout.targets.len())
+        .max(budget.fetched_traces)
+        .min(budget.listed_traces);
     let candidates = QueryPlan {
         filter: plan.candidate_filter().into_owned(),
         shape: QueryShape::Part(PartQuery::Matching { limit: max_candidates }),
@@ -87,18 +86,33 @@ async fn list_traces(fanout: &Fanout, plan: &QueryPlan) -> Result<Option<TraceLi
         filter: SpanFilter::All,
         shape: QueryShape::Part(PartQuery::Rootless {
             starts: range.into(),
-            limit: max_rootless,
+            limit: budget.listed_traces,
         }),
     };
     let listings = vec![
-        crossing::list(fanout, fanout.clipped(&candidates), max_candidates),
-        crossing::list(fanout, fanout.unclipped(&rootless), max_rootless),
+        crossing::list_some(&fanout, fanout.clipped(&candidates)),
+        crossing::list_some(&fanout, fanout.unclipped(&rootless)),
     ];
     let mut listings = PlanConcurrency::Concurrent.in_order(listings);
-    while let Some(outcome) = listings.next().await {
-        if let Some(lists) = outcome? {
-            return Ok(Some(lists));
-        }
+    let candidates = listings.next().await.ok_or_else(QueryError::unexpected)??;
+    if crossing::fits(&candidates, max_candidates) {
+        drop(listings);
+        return crossing::find(&fanout, &candidates).await.map(Some);
     }
-    Ok(None)
+    let rootless = listings.next().await.ok_or_else(QueryError::unexpected)??;
+    if !crossing::fits(&rootless, budget.listed_traces) {
+        return Ok(None);
+    }
+    // A trace can also cross with a root in each target, or with a fragment far from the range. If a sample has such a
+    // trace, there are probably many.
+    let to_sample = |list: &BTreeSet<TraceId>| {
+        let step = list
+            .len()
+            .div_ceil(CHECKED_CANDIDATES / fanout.targets.len() + 1)
+            .max(1);
+        list.iter().copied().step_by(step).collect()
+    };
+    let sample: TraceLists = candidates.iter().map(to_sample).collect();
+    let (found, sampled) = tokio::try_join!(crossing::find(&fanout, &rootless), crossing::find(&fanout, &sample))?;
+    Ok(sampled.is_subset(&found).then_some(found))
 }

@@ -96,7 +96,7 @@ impl SearchParts for Targets<'_> {
                 }
             }
         }
-        let mut crossing = crossing::find(fanout, self.plan, &lists).await?;
+        let mut crossing = crossing::find(fanout, &lists).await?;
         keys.sort_unstable();
         // Keeps only the best key of each trace. A trace never ranks higher than its best candidate span.
         keys.retain(|(_, id)| crossing.remove(id));
@@ -113,7 +113,7 @@ impl SearchParts for Targets<'_> {
     }
 
     fn max_fetched_traces(&self) -> usize {
-        self.fanout.budget.fetched_traces
+        crossing::max_fetched_traces(self.fanout)
     }
 
     fn within_budget<'w>(&self, work: RoundWork<'w, QueryError>) -> RoundWork<'w, QueryError> {
