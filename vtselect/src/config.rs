@@ -28,7 +28,8 @@ pub struct SelectConfig {
     pub search_max_spans_per_trace: u32,
 
     /// Maximum number of links from message consumers to producers that a service graph query follows. Above this, the query
-    /// samples the traces of the busiest services and estimates their values
+    /// samples the traces of the busiest services and estimates their values. The graphs of Jaeger and Zipkin cannot show that, so they
+    /// follow all links that fit into memory
     #[arg(long = "search.maxLinks", default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub search_max_links: u64,
 
@@ -82,8 +83,8 @@ pub struct SelectConfig {
     #[arg(long = "search.maxMemory", default_value = "0")]
     pub search_max_memory: ByteSize,
 
-    /// Which queries may return partial results while storage nodes or the bucket cannot be read: none, only those for traces and
-    /// lists of names, or all, including counts and graphs (false and true mean none and all). Others fail with status 502.
+    /// Which queries may return partial results while storage nodes or the bucket cannot be read: none, only traces and
+    /// lists whose client displays the warning, or all, including counts and graphs (false and true mean none and all). Others fail with status 502.
     /// A request can override this with allow_partial_response=1 or 0
     #[arg(long = "search.allowPartialResponse", default_value = "traces")]
     pub search_allow_partial_response: AllowPartial,

@@ -623,7 +623,8 @@ mod tests {
         use AllowPartial::{All, None, Traces};
         for (flag, path, parameter, status) in [
             (Traces, TRACES, "", 200),
-            (Traces, "/jaeger/api/services?x=1", "", 200),
+            (Traces, "/jaeger/api/services?x=1", "", 502),
+            (All, "/jaeger/api/services?x=1", "", 200),
             (Traces, "/jaeger/api/dependencies?x=1", "", 502),
             (Traces, ROWS, "", 502),
             (Traces, STATS, "", 502),
@@ -686,7 +687,7 @@ mod tests {
     async fn a_partial_result_names_its_cause_in_a_header_and_in_warnings() {
         for path in [
             TRACES,
-            "/select/jaeger/api/services",
+            "/select/jaeger/api/services?allow_partial_response=1",
             "/select/tempo/api/v2/traces/07070707070707070707070707070707",
         ] {
             let request = Request::get(path).body(Body::empty()).unwrap();

@@ -87,9 +87,10 @@ impl Client {
         Some(body)
     }
 
-    /// True if a GET request returns status 200 and is marked as partial.
+    /// True if a GET request that accepts caveats returns status 200 and is marked as partial.
     pub fn is_partial(&self, path: &str) -> bool {
-        let response = self.send_get(path).expect("a response");
+        let request = self.request(Method::GET, path).header("X-Accept-Caveats", "true");
+        let response = without_task_budget(|| request.send()).expect("a response");
         response.status() == 200 && response.headers().contains_key("x-partial-response")
     }
 

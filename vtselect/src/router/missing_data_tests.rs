@@ -88,8 +88,12 @@ impl SpanSource for CaveatSource {
     }
 }
 
-/// Serves `traces` traces, each with one span that has its own name.
 async fn serve(reason: Option<CaveatReason>, flag: AllowPartial) -> Router {
+    serve_traces(1, reason, flag).await
+}
+
+/// Serves `traces` traces, each with one span that has its own name.
+async fn serve_traces(traces: u64, reason: Option<CaveatReason>, flag: AllowPartial) -> Router {
     let start = UnixNanos::now().saturating_sub(Duration::from_secs(200));
     let span = |number: u64| Span {
         trace_id: TraceId(u128::from(number).to_be_bytes()),
@@ -104,7 +108,7 @@ async fn serve(reason: Option<CaveatReason>, flag: AllowPartial) -> Router {
         }),
         ..Span::default()
     };
-    let spans = vec![span(1)];
+    let spans = (1..=traces).map(span).collect();
     let config = SelectConfig {
         search_allow_partial_response: flag,
         ..SelectConfig::default()
@@ -140,6 +144,12 @@ async fn send(router: &Router, request: Request<Body>) -> Reply {
 async fn get(router: &Router, path: &str) -> Reply {
     let request = Request::get(format!("/select/{path}")).body(Body::empty());
     send(router, request.unwrap()).await
+}
+
+/// Like [`get`], as the web UI.
+async fn get_accepting_caveats(router: &Router, path: &str) -> Reply {
+    let request = Request::get(format!("/select/{path}")).header("x-accept-caveats", "true");
+    send(router, request.body(Body::empty()).unwrap()).await
 }
 
 /// Returns the status codes of Jaeger's dependencies and of TraceQL metrics.
@@ -204,11 +214,11 @@ async fn an_estimate_succeeds_and_has_its_message_wherever_there_is_a_field() {
 }
 
 #[tokio::test]
-async fn searches_and_lists_of_names_work_while_data_is_missing() {
+async fn searches_and_lists_of_names_work_while_data_is_missing_if_the_client_accepts_caveats() {
     for reason in [CaveatReason::Partial, CaveatReason::OmittedData] {
         let router = serve(Some(reason), AllowPartial::default()).await;
         for path in SEARCHES_AND_LISTS {
-            let reply = get(&router, path).await;
+            let reply = get_accepting_caveats(&router, path).await;
             assert_eq!(reply.status, 200, "{reason:?} {path}: {}", reply.body);
             assert!(reply.headers.contains(CAUSE), "{reason:?} {path}");
         }
@@ -216,10 +226,49 @@ async fn searches_and_lists_of_names_work_while_data_is_missing() {
 }
 
 #[tokio::test]
+async fn searches_and_lists_fail_in_formats_whose_clients_show_no_warning() {
+    let router = serve(Some(CaveatReason::Partial), AllowPartial::default()).await;
+    // Only the web UI and scripts read this format.
+    for path in SEARCHES_AND_LISTS
+        .iter()
+        .filter(|path| !path.starts_with("logsql/traces"))
+    {
+        let reply = get(&router, path).await;
+        assert!(
+            reply.status >= 502 && reply.body.contains(CAUSE),
+            "{path}: {}",
+            reply.body
+        );
+    }
+    let router = serve(Some(CaveatReason::OmittedData), AllowPartial::default()).await;
+    for path in [
+        "jaeger/api/traces?service=shop",
+        "zipkin/api/v2/traces",
+        "tempo/api/search?q=%7B%7D",
+    ] {
+        let reply = get(&router, path).await;
+        assert!(
+            reply.status == 502 && reply.body.contains(CAUSE),
+            "{path}: {}",
+            reply.body
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_default_limit_on_series_applies_only_if_the_client_accepts_caveats() {
+    let router = serve_traces(1_001, None, AllowPartial::default()).await;
+    let path = "tempo/api/metrics/query?q=%7B%7D%7Crate()by(name)";
+    let count = |reply: Reply| reply.json()["series"].as_array().unwrap().len();
+    assert_eq!(count(get(&router, path).await), 1_001);
+    assert_eq!(count(get_accepting_caveats(&router, path).await), 1_000);
+}
+
+#[tokio::test]
 async fn a_partial_list_of_values_has_counts_only_if_they_are_allowed() {
     let router = serve(Some(CaveatReason::Partial), AllowPartial::default()).await;
     for (parameter, hits) in [("", 0), ("&allow_partial_response=1", 1)] {
-        let reply = get(&router, &format!("logsql/field_values?query=*&field=name{parameter}")).await;
+        let reply = get_accepting_caveats(&router, &format!("logsql/field_values?query=*&field=name{parameter}")).await;
         assert_eq!(reply.json()["values"], json!([{"value": "op1", "hits": hits}]));
     }
     let counts_as_values = "logsql/field_values?query=*%7Ccount()+n&field=n";

@@ -70,7 +70,8 @@ impl TempoCall {
     /// Waits for a concurrency slot and starts a session. All plans of the session share one deadline and memory
     /// budget.
     pub(super) async fn begin_session(&self, api: &TempoApi) -> Result<TempoSession, TempoApiError> {
-        let session = api.runner.begin(self.tenant, None, self.query_request()?).await?;
+        let request = self.query_request(ResultKind::PlainList)?;
+        let session = api.runner.begin(self.tenant, None, request).await?;
         Ok(TempoSession::new(session.truncating()))
     }
 
@@ -80,10 +81,7 @@ impl TempoCall {
         api: &TempoApi,
         extrapolates: Option<bool>,
     ) -> Result<TempoSession, TempoApiError> {
-        let request = QueryRequest {
-            kind: ResultKind::Numbers,
-            ..self.query_request()?
-        };
+        let request = self.query_request(ResultKind::PlainNumbers)?;
         let mut session = api.runner.begin(self.tenant, None, request).await?.truncating();
         if extrapolates.is_none() {
             session.warn_of_sampling();
@@ -103,14 +101,15 @@ impl TempoCall {
         plan: QueryPlan,
         hints: PlanHints,
     ) -> Result<QueryRunOutput, TempoApiError> {
-        Ok(api.runner.run_truncating(plan, self.query_request()?, hints).await?)
+        let request = self.query_request(ResultKind::for_plan(&plan))?;
+        Ok(api.runner.run_truncating(plan, request, hints).await?)
     }
 
-    fn query_request(&self) -> Result<QueryRequest, TempoApiError> {
+    fn query_request(&self, kind: ResultKind) -> Result<QueryRequest, TempoApiError> {
         Ok(QueryRequest::new(
             &self.caller,
             &self.path_and_query,
-            ResultKind::Traces,
+            kind,
             &self.params,
         )?)
     }

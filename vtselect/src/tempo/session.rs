@@ -77,6 +77,11 @@ impl TempoSession {
         self.session.check_numbers()
     }
 
+    /// See [`QuerySession::hides_caveats`].
+    pub(super) fn hides_caveats(&self) -> bool {
+        self.session.hides_caveats()
+    }
+
     /// See [`QuerySession::explain_result`].
     pub(super) async fn explain_result(&self, plan: &QueryPlan, contents: ResultContents) {
         self.session

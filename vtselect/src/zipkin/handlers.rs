@@ -113,7 +113,7 @@ pub(super) async fn dependencies(
     };
     let output = api
         .runner
-        .run_extrapolated(plan, call.query_request(ResultKind::Numbers)?)
+        .run_extrapolated(plan, call.query_request(ResultKind::PlainNumbers)?)
         .await?;
     let links = dependency_links(&output.result.into_groups()?);
     respond_with_list(&api, &call, &links, output.caveats.is_partial())
@@ -168,7 +168,8 @@ async fn respond_with_traces(
     plan: QueryPlan,
     single_id: Option<TraceId>,
 ) -> Result<Response, ZipkinApiError> {
-    let session = call.begin_session(&api.runner).await?;
+    let request = call.query_request(ResultKind::for_plan(&plan))?;
+    let session = api.runner.begin(call.tenant, None, request).await?.truncating();
     session.open_traces_of(&plan);
     let mut found = session.execute_and_explain(plan).await?.into_traces()?;
     if found.is_empty() {

@@ -12,7 +12,7 @@ pub(super) type ZipkinApiCall = PlainApiCall;
 impl ZipkinApiCall {
     /// Runs `plan` and returns its result, which may be partial if that is allowed.
     pub(super) async fn run_query(&self, api: &ZipkinApi, plan: QueryPlan) -> Result<QueryRunOutput, ZipkinApiError> {
-        Ok(api.runner.run(plan, self.query_request(ResultKind::Traces)?).await?)
+        Ok(api.runner.run(plan, self.query_request(ResultKind::PlainList)?).await?)
     }
 
     /// Like [`Self::run_query`], for an aggregation that may stop once it has `groups` groups.
@@ -22,7 +22,7 @@ impl ZipkinApiCall {
         plan: QueryPlan,
         groups: usize,
     ) -> Result<QueryRunOutput, ZipkinApiError> {
-        let request = self.query_request(ResultKind::Traces)?;
+        let request = self.query_request(ResultKind::PlainList)?;
         let hints = PlanHints {
             enough_groups: groups,
             ..PlanHints::default()

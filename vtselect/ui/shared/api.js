@@ -92,6 +92,7 @@ export async function apiFetch(path, params = {}, options = {}) {
   if (getParam('members') && !isLocal) url.searchParams.set('members', getParam('members'));
   const headers = {
     ...SIGN_IN_HEADER,
+    'X-Accept-Caveats': 'true',
     ...tenantHeaders(tenants),
     ...(options.body === undefined ? {} : { 'Content-Type': 'application/json' }),
   };

@@ -49,6 +49,8 @@ fn a_missing_object_is_named_by_queries_and_by_the_status_of_every_node() {
     let (start, end) = fixture.range_since(10);
     let search = format!("/select/jaeger/api/traces?service=front&limit=500&start={start}000000&end={end}000000");
     let (status, body) = select.get(&search);
+    assert!(status == 502 && body.contains(CAUSE), "{status}: {body}");
+    let (status, body) = select.get(&format!("{search}&allow_partial_response=1"));
     assert_eq!(status, 200, "{body}");
     let result: Value = serde_json::from_str(&body).unwrap();
     // The index on the disk may hold all of a very small run, so some traces of the oldest partition may be found too.

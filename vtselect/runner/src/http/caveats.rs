@@ -10,6 +10,9 @@ use common_plan::contract::{CaveatReason, QueryCaveats};
 use common_server::tenancy::IgnoredTenantName;
 use std::cell::RefCell;
 
+/// With this request header, a client declares that it displays the response headers below.
+const ACCEPT_CAVEATS_HEADER: HeaderName = HeaderName::from_static("x-accept-caveats");
+
 const CAVEATS_HEADER: HeaderName = HeaderName::from_static("x-query-caveats");
 const PARTIAL_HEADER: HeaderName = HeaderName::from_static("x-partial-response");
 const PARTIAL_REASON_HEADER: HeaderName = HeaderName::from_static("x-partial-reason");
@@ -28,6 +31,12 @@ const MAX_HEADER_BYTES: usize = 1_000;
 tokio::task_local! {
     /// The caveats of the queries that the current request has started.
     static TRACKED: RefCell<Vec<QueryCaveats>>;
+    static ACCEPTS_CAVEATS: bool;
+}
+
+/// True if there is a current request, and its client displays the caveats in the headers.
+pub(crate) fn client_accepts_caveats() -> bool {
+    ACCEPTS_CAVEATS.try_with(|accepts| *accepts).unwrap_or(false)
 }
 
 /// Sets `X-Partial-Response: true` if `partial` is true.
@@ -52,6 +61,10 @@ pub fn request_caveats() -> QueryCaveats {
 
 /// Middleware that sets the headers. A gRPC client sees them as metadata.
 pub async fn add_caveat_headers(request: Request, next: Next) -> Response {
+    let accepts_caveats = request
+        .headers()
+        .get(ACCEPT_CAVEATS_HEADER)
+        .is_some_and(|value| value == "true");
     let handle = async {
         if request.extensions().get::<IgnoredTenantName>().is_some() {
             let caveats = QueryCaveats::default();
@@ -68,7 +81,9 @@ pub async fn add_caveat_headers(request: Request, next: Next) -> Response {
         }
         response
     };
-    TRACKED.scope(RefCell::default(), handle).await
+    TRACKED
+        .scope(RefCell::default(), ACCEPTS_CAVEATS.scope(accepts_caveats, handle))
+        .await
 }
 
 fn to_headers(caveats: &QueryCaveats) -> HeaderMap {

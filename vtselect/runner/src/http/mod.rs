@@ -12,6 +12,7 @@ mod params;
 mod response;
 
 pub use body::{read_body, track_body_memory};
+pub(crate) use caveats::client_accepts_caveats;
 pub use caveats::{add_caveat_headers, mark_partial, request_caveats, track_caveats};
 pub use cost::{add_cost_headers, track_cost};
 pub(crate) use mirrors::UsedMirrors;

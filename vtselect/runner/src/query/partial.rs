@@ -1,8 +1,15 @@
-//! Decides whether a partial result may be returned when some storage nodes or object storage cannot be read.
+//! Decides whether a result may be inexact, because data cannot be read or a limit is reached. By default, that depends
+//! on whether its client displays the warning.
 
 use super::ParamError;
 use crate::http::UrlParams;
 use clap::ValueEnum;
+use common_macros::boxed_async;
+use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
+use common_plan::query::{QueryPlan, QueryShape};
+use futures::{StreamExt as _, stream};
+use std::future::ready;
+use std::sync::Arc;
 
 /// The request parameter that overrides the flag.
 const ALLOW_PARTIAL_PARAM: &str = "allow_partial_response";
@@ -10,10 +17,37 @@ const ALLOW_PARTIAL_PARAM: &str = "allow_partial_response";
 /// The kind of result that a query returns, which determines whether it may be partial by default.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ResultKind {
-    /// Traces for a user to inspect, and the names to search them by, where some are better than none.
+    /// Traces for a user to inspect, and the names to search them by, where some are better than none. The client
+    /// displays their caveats.
     Traces,
-    /// Rows, counts, rates and graphs, which users expect to be complete.
+    /// Rows, counts, rates and graphs, which users expect to be complete. The client displays that they are estimated.
     Numbers,
+    /// Like `Traces`, in a format whose clients display no caveats. It is exact, or the request fails.
+    PlainList,
+    /// Like `Numbers`, in such a format.
+    PlainNumbers,
+}
+
+impl ResultKind {
+    /// Returns the kind for Jaeger, Tempo and Zipkin. Their clients display a warning only within an opened trace.
+    pub fn for_plan(plan: &QueryPlan) -> Self {
+        match plan.shape {
+            QueryShape::TracesById(_) => Self::Traces,
+            _ => Self::PlainList,
+        }
+    }
+
+    /// Returns the kind for a client that displays the caveats in the headers.
+    pub(super) fn with_caveats(self) -> Self {
+        match self {
+            Self::Traces | Self::PlainList => Self::Traces,
+            Self::Numbers | Self::PlainNumbers => Self::Numbers,
+        }
+    }
+
+    pub(super) fn is_plain(self) -> bool {
+        matches!(self, Self::PlainList | Self::PlainNumbers)
+    }
 }
 
 /// Which queries may return partial results (`--search.allowPartialResponse`).
@@ -36,6 +70,30 @@ impl AllowPartial {
             Self::All => true,
         })
     }
+}
+
+/// Fails the plans that omit data. Stores only add a caveat if a retry would not help.
+pub(super) struct ExactSource(pub Arc<dyn SpanSource>);
+
+#[boxed_async]
+impl SpanSource for ExactSource {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
+        // A catalog covers all days, so a doubt about any of them would disable every search form.
+        if matches!(plan.shape, QueryShape::Catalog(_)) {
+            return self.0.query(plan, context).await;
+        }
+        let caveats = context.caveats().clone();
+        let parts = self.0.query(plan, context).await?;
+        let failure = stream::once(async move { caveats.missing_data_cause() })
+            .filter_map(|cause| ready(cause.map(|cause| Err(inexact_error(&cause)))));
+        Ok(parts.chain(failure).boxed())
+    }
+}
+
+pub(super) fn inexact_error(cause: &str) -> QueryError {
+    QueryError::Unavailable(format!(
+        "{cause}. Set allow_partial_response=1 to accept an incomplete result."
+    ))
 }
 
 /// Parses `allow_partial_response=1|0`.

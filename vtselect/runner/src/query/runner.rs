@@ -5,8 +5,9 @@ use super::checks::{ConditionSyntax, ResultContents, SeenAttributes};
 use super::downsampling_client::DownsamplingClient;
 use super::federation::{Federation, UnionSource};
 use super::messages::MessageLinkSource;
+use super::partial::ExactSource;
 use super::{AllowPartial, GigabytePrice, ParamError, QuerySession, ResultKind, parse_allow_partial};
-use crate::http::{ResponseRenderer, UrlParams, track_caveats, track_cost};
+use crate::http::{ResponseRenderer, UrlParams, client_accepts_caveats, track_caveats, track_cost};
 use common_base::memory::{MemoryBudget, MemoryConsumer, is_memory_exhausted, is_memory_nearly_full};
 use common_base::reload::HotReloaded;
 use common_model::ids::{TenantId, TraceId};
@@ -339,8 +340,11 @@ impl QueryRunner {
     }
 
     /// Creates a session without a permit and registers it as a running query. Its timeout starts now.
-    fn new_session(&self, tenant: TenantId, timeout: Duration, request: QueryRequest) -> QuerySession {
+    fn new_session(&self, tenant: TenantId, timeout: Duration, mut request: QueryRequest) -> QuerySession {
         let options = &self.options;
+        if client_accepts_caveats() {
+            request.kind = request.kind.with_caveats();
+        }
         let context =
             QueryContext::with_memory_pool(timeout, usize::MAX, self.memory.clone()).with_options(PlanOptions {
                 partial_allowed: options.allow_partial.allows(request.kind, request.allow_partial),
@@ -351,16 +355,32 @@ impl QueryRunner {
         }
         track_caveats(context.caveats());
         track_cost(context.cost());
-        let max_spans_per_trace = Some(options.max_spans_per_trace).filter(|_| request.allow_partial != Some(false));
         let allows_partial_numbers = options.allow_partial.allows(ResultKind::Numbers, request.allow_partial);
+        let hides_caveats = request.kind.is_plain() && !allows_partial_numbers;
+        // A truncated trace in a list has its own warning, and does not affect the others.
+        let needs_exact_numbers = hides_caveats && request.kind == ResultKind::PlainNumbers;
+        let needs_all_spans = needs_exact_numbers || request.allow_partial == Some(false);
+        let max_links = if needs_exact_numbers {
+            u64::MAX
+        } else {
+            options.max_links
+        };
+        let max_spans_per_trace = Some(options.max_spans_per_trace).filter(|_| !needs_all_spans);
+        if hides_caveats {
+            request.allow_partial = Some(false);
+        }
         let union = self.union_for(tenant, &request);
         let source: Arc<dyn SpanSource> = match &union {
             Some(union) => union.clone(),
             None => self.source.clone(),
         };
+        let mut source: Arc<dyn SpanSource> = Arc::new(MessageLinkSource::new(source, max_links));
+        if hides_caveats {
+            source = Arc::new(ExactSource(source));
+        }
         let QueryRequest { caller, text, .. } = request;
         QuerySession {
-            source: Arc::new(MessageLinkSource::new(source, options.max_links)),
+            source,
             union,
             local_source: self.source.clone(),
             scope: caller.scope.clone(),
@@ -373,6 +393,7 @@ impl QueryRunner {
             ),
             context,
             allows_partial_numbers,
+            hides_caveats,
             ignores_sampling: options.ignores_sampling,
             sampling_rules: options.sampling_rules.clone(),
             max_spans_per_trace,

@@ -8,13 +8,14 @@ use super::downsampling_client::DownsamplingClient;
 use super::duplicate_calls::DuplicateLookup;
 use super::federation::{MemberCall, MemberEndpoint, UnionSource};
 use super::inherited_weights::needs_confirmation;
+use super::partial::inexact_error;
 use crate::http::ResponseRenderer;
 use common_model::ids::{TenantId, TraceId};
 use common_model::span::sampling::SamplingRules;
 use common_model::time::TimeRange;
 use common_plan::contract::{
-    CancelOnDrop, PlanHints, PlanOptions, QueryCaveats, QueryContext, QueryError, QueryResultStream, SpanSource,
-    TraceSizeLimit, collect,
+    CancelOnDrop, Estimate, PlanHints, PlanOptions, QueryCaveats, QueryContext, QueryError, QueryResultStream,
+    SpanSource, TraceSizeLimit, collect,
 };
 use common_plan::query::usage::UsageTotals;
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, ScanStats};
@@ -48,6 +49,8 @@ pub struct QuerySession {
     pub(super) context: QueryContext,
     /// See [`Self::allows_partial_numbers`].
     pub(super) allows_partial_numbers: bool,
+    /// See [`Self::hides_caveats`].
+    pub(super) hides_caveats: bool,
     pub(super) ignores_sampling: bool,
     pub(super) sampling_rules: SamplingRules,
     /// `None` if the request has refused partial results.
@@ -281,15 +284,25 @@ impl QuerySession {
         self.allows_partial_numbers
     }
 
+    /// True if the client would not display a caveat, and nobody has accepted that. No default limit may then cut the
+    /// result.
+    pub fn hides_caveats(&self) -> bool {
+        self.hides_caveats
+    }
+
     /// Call this before returning counts, rates or graphs to a client that may show no caveats, such as a rule evaluator.
     ///
     /// # Errors
-    /// [`QueryError::Unavailable`] if they lack data without permission.
+    /// [`QueryError::Unavailable`] if they lack data without permission, or are an estimate that the client would not
+    /// mark as one.
     pub fn check_numbers(&self) -> Result<(), QueryError> {
+        if self.hides_caveats && self.caveats().has_estimate(Estimate::SampledLinks) {
+            return Err(inexact_error(
+                "the message links do not fit into --search.maxMemoryPerQuery: narrow the time range",
+            ));
+        }
         match self.caveats().missing_data_cause() {
-            Some(cause) if !self.allows_partial_numbers => Err(QueryError::Unavailable(format!(
-                "{cause}. Set allow_partial_response=1 to accept an incomplete result."
-            ))),
+            Some(cause) if !self.allows_partial_numbers => Err(inexact_error(&cause)),
             _ => Ok(()),
         }
     }

@@ -465,7 +465,12 @@ async fn storage_api_warns_about_partial_results() {
         });
         FindTracesRequest { query }
     };
-    let found = client.find_traces(search("shop")).await.unwrap().into_inner();
+    let query = vec![GetTraceParams { trace_id: vec![7; 16] }];
+    let found = client
+        .get_traces(GetTracesRequest { query })
+        .await
+        .unwrap()
+        .into_inner();
     let found = spans(&found.try_collect::<Vec<_>>().await.unwrap());
     let has_warning = |span: &&Span| {
         span.attributes
@@ -474,7 +479,7 @@ async fn storage_api_warns_about_partial_results() {
     };
     let warned: Vec<SpanId> = found.iter().filter(has_warning).map(|span| span.span_id).collect();
     assert_eq!((found.len(), warned), (2, vec![SpanId([1; 8])]));
-    // An empty partial result is an error, because matching traces may exist.
-    let rejected = client.find_trace_summaries(search("none")).await.unwrap_err();
+    // A list has no place for a warning.
+    let rejected = client.find_trace_summaries(search("shop")).await.unwrap_err();
     assert_eq!(rejected.code(), Code::Unavailable);
 }

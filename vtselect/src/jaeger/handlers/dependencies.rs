@@ -73,7 +73,7 @@ pub(crate) async fn find_dependencies(
     };
     let output = api
         .runner
-        .run_extrapolated(plan, call.query_request(ResultKind::Numbers)?)
+        .run_extrapolated(plan, call.query_request(ResultKind::PlainNumbers)?)
         .await?;
     let edges = service_edges(&output.result.into_groups()?);
     Ok((edges, output.caveats.is_partial()))

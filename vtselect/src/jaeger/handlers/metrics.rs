@@ -92,7 +92,7 @@ async fn query_metric(
             functions: aggregate_functions(metric),
         }),
     };
-    let mut session = call.begin_session(api, ResultKind::Numbers).await?;
+    let mut session = call.begin_session(api, ResultKind::PlainNumbers).await?;
     session.extrapolate();
     let chart = MonitorChart {
         windows,

@@ -44,7 +44,7 @@ impl JaegerApiCall {
 
     /// Runs `plan` and returns its result, which may be partial if that is allowed.
     pub(crate) async fn run_query(&self, api: &JaegerApi, plan: QueryPlan) -> Result<QueryRunOutput, JaegerApiError> {
-        let request = self.query_request(ResultKind::Traces)?;
+        let request = self.query_request(ResultKind::for_plan(&plan))?;
         Ok(api.runner.run_truncating(plan, request, PlanHints::default()).await?)
     }
 

@@ -90,7 +90,7 @@ pub(crate) async fn fetch_traces(
 ) -> Result<FoundTraces, JaegerApiError> {
     let session = api
         .runner
-        .begin(call.tenant()?, None, call.query_request(ResultKind::Traces)?)
+        .begin(call.tenant()?, None, call.query_request(ResultKind::for_plan(&plan))?)
         .await?;
     // Clients request raw traces to copy them, and do not look for warnings.
     let session = if options.raw { session } else { session.truncating() };

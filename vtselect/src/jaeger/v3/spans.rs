@@ -33,7 +33,7 @@ async fn search_spans(api: &JaegerApi, call: &JaegerApiCall) -> Result<Response,
         spans: BTreeMap::new(),
         has_more: false,
     };
-    let session = call.begin_session(api, ResultKind::Traces).await?;
+    let session = call.begin_session(api, ResultKind::PlainList).await?;
     collector
         .read(&session, search.into_plan(call.tenant()?, rows_shape(None)))
         .await?;

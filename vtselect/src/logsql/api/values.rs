@@ -69,7 +69,7 @@ async fn respond(api: &LogsqlApi, args: LogsqlArgs, kind: ListingKind) -> Result
     }
     // Pipes can turn counts into values.
     if request.query.pipes.is_empty() {
-        request.result_kind = ResultKind::Traces;
+        request.result_kind = ResultKind::PlainList;
     }
     if let ListingKind::FieldValues(field) | ListingKind::LabelValues(field) = &kind {
         request.check_field(field)?;

@@ -80,7 +80,7 @@ pub(in crate::prometheus) async fn series(
     let (matched, caveats) = parse_match_params(&request)?;
     let windows = request_window(&request)?;
     let limit = request.limit()?;
-    let mut session = PromqlSession::begin(&api, &request, ResultKind::Traces).await?;
+    let mut session = PromqlSession::begin(&api, &request, ResultKind::PlainList).await?;
     // Several parameters may match the same series.
     let mut found: BTreeSet<SeriesLabels> = BTreeSet::new();
     for matched in matched {
@@ -113,7 +113,7 @@ pub(in crate::prometheus) async fn labels(
     if !request.params.has("match[]") {
         matched.extend(SPAN_METRICS.iter().map(|metric| (metric, vec![Vec::new()])));
     }
-    let mut session = PromqlSession::begin(&api, &request, ResultKind::Traces).await?;
+    let mut session = PromqlSession::begin(&api, &request, ResultKind::PlainList).await?;
     let mut names = BTreeSet::new();
     // Metrics of one family have the same spans, so look up their attributes only once.
     let mut cache: Vec<(MatchedMetric, Option<AttributeLabels>)> = Vec::new();
@@ -191,7 +191,7 @@ pub(in crate::prometheus) async fn label_values(
         };
         matched.extend(metrics.into_iter().map(|metric| (metric, vec![Vec::new()])));
     }
-    let mut session = PromqlSession::begin(&api, &request, ResultKind::Traces).await?;
+    let mut session = PromqlSession::begin(&api, &request, ResultKind::PlainList).await?;
     let mut values = BTreeSet::new();
     for (metric, matchers) in dedup_metrics(matched, &name) {
         let keep = KeptLabels::Only([name.clone()].into());

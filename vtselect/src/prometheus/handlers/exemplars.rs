@@ -39,7 +39,7 @@ pub(in crate::prometheus) async fn exemplars(
     };
     let query = parse_query(request.required("query")?)?;
     let program = lower(&query, steps)?;
-    let mut session = PromqlSession::begin(&api, &request, ResultKind::Traces).await?;
+    let mut session = PromqlSession::begin(&api, &request, ResultKind::PlainList).await?;
     let mut found: BTreeMap<SeriesLabels, Vec<(ExemplarSpan, f64)>> = BTreeMap::new();
     for selection in program.selections {
         // Exemplars are drawn in the metric's chart, so they use its unit.

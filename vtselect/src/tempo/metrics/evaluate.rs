@@ -61,8 +61,11 @@ pub(super) async fn begin_metrics_query(
     call: &TempoCall,
     kind: MetricsQueryKind,
 ) -> Result<(TempoMetricsRequest, TempoSession), TempoApiError> {
-    let request = TempoMetricsRequest::new(call, kind)?;
+    let mut request = TempoMetricsRequest::new(call, kind)?;
     let session = call.begin_metrics_session(api, request.extrapolates).await?;
+    if session.hides_caveats() && matches!(call.integer("maxSeries", 0, usize::MAX)?, None | Some(0)) {
+        request.max_series = usize::MAX;
+    }
     if let Some(warning) = &request.hint_warning {
         session.context().caveats().add(CaveatReason::NoEffect, warning);
     }

@@ -8,7 +8,7 @@ use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::scalar::parse_rfc3339_url_param;
 use vtselect_traceql::ast::{MetricsExpr, MetricsFunction, TraceQlBody, TraceQlHint, TraceQlLiteral};
 
-/// Default maximum number of series.
+/// Default maximum number of series for a client that displays caveats.
 const DEFAULT_MAX_SERIES: usize = 1_000;
 /// Default and maximum number of exemplars.
 const MAX_EXEMPLARS: usize = 100;

@@ -99,9 +99,9 @@ async fn partial_responses_report_incomplete_jobs() {
         None,
     );
     for path in [
-        "/api/search?q=%7B%7D",
-        "/api/v2/search/tags",
-        "/api/v2/search/tag/span.code/values",
+        "/api/search?q=%7B%7D&allow_partial_response=1",
+        "/api/v2/search/tags?allow_partial_response=1",
+        "/api/v2/search/tag/span.code/values?allow_partial_response=1",
         "/api/metrics/query?q=%7B%7D%7Crate()&allow_partial_response=1",
     ] {
         let response = get_json(&apis.http, path).await;
