@@ -7,6 +7,7 @@ use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::otlp::ResourceCache;
 use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::QueryError;
 use common_plan::schedule::QueryThreadPool;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -41,6 +42,10 @@ impl ColdPartitions {
     }
 }
 
+/// The message of the [`QueryError::Unavailable`] with which a query stops if it needs its [`UnreadPartitions`].
+pub const NEEDS_UNREAD_PARTITIONS: &str =
+    "some traces begin in object storage, which this query did not read: extend the time range to their start";
+
 /// The cold partitions that a query of recent data leaves out. The methods look for signs that this changes its result.
 /// They may block on the local disk, but never access object storage.
 pub trait UnreadPartitions: Send + Sync {
@@ -49,6 +54,16 @@ pub trait UnreadPartitions: Send + Sync {
 
     /// True if a trace with one of these hashes seems to have spans in the partitions.
     fn has_any_trace(&self, hashes: &[u64]) -> bool;
+}
+
+impl LeafQuery {
+    /// Fails if the query leaves out cold partitions, and `is_needed` finds that this would change its result.
+    pub(super) fn check_unread(&self, is_needed: impl FnOnce(&dyn UnreadPartitions) -> bool) -> Result<(), QueryError> {
+        match &self.distant_search.unread {
+            Some(unread) if is_needed(&**unread) => Err(QueryError::Unavailable(NEEDS_UNREAD_PARTITIONS.to_owned())),
+            _ => Ok(()),
+        }
+    }
 }
 
 /// Combines the local trace index with the index of the cold partitions.

@@ -44,7 +44,7 @@ mod weights;
 use crate::store::Engine;
 
 pub use aggregate::rollup::{ReaderRole, RollupMaintenance, RollupSources};
-pub use cold::{ColdPartitions, UnreadPartitions};
+pub use cold::{ColdPartitions, NEEDS_UNREAD_PARTITIONS, UnreadPartitions};
 pub use query::{CorruptionFlag, TraceIndex};
 pub use replication::{
     DigestBuilder, DownsampleRequest, DuplicateSearch, ExportStream, KnownSpans, TenantTraceSet, WalRepairState,

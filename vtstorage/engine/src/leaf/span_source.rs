@@ -215,7 +215,7 @@ impl PreparedLeafQuery {
         self
     }
 
-    /// Lets the query report that it misses spans in these partitions.
+    /// Makes the query fail if it would miss spans in these partitions.
     pub fn with_unread_partitions(mut self, unread: Option<Arc<dyn UnreadPartitions>>) -> Self {
         self.query.distant_search.unread = unread;
         self

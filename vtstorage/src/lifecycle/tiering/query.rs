@@ -16,7 +16,7 @@ use common_plan::query::{QueryPlan, QueryShape};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use std::sync::Arc;
 use std::time::Duration;
-use vtstorage_engine::leaf::{ColdPartitions, Leaf, UnreadPartitions};
+use vtstorage_engine::leaf::{ColdPartitions, Leaf, NEEDS_UNREAD_PARTITIONS, UnreadPartitions};
 use vtstorage_object_storage::{BucketQuery, BucketStore, RunDescriptor};
 
 /// Maximum number of attempts of a query while partitions are being released from disk or rewritten.
@@ -84,11 +84,12 @@ impl TieredQuery {
 }
 
 /// Which cold partitions a plan reads.
+#[derive(Clone, Copy)]
 enum ColdReadScope {
     /// All, regardless of the time range. The local indexes tell whether object storage must be accessed.
     ByIndex,
     /// All, if the time range starts in a cold partition or on the following day, because traces are evaluated as a
-    /// whole.
+    /// whole. A later range needs them only if it turns out to have [such a trace](UnreadPartitions).
     WholeTraces,
     InRange,
     Nothing,
@@ -186,7 +187,12 @@ impl TieringService {
         };
         let first_local_day = state.tiering.read_before;
         let query = BucketQuery {
-            runs: self.select_runs(&query, &state.tiering, first_local_day),
+            runs: self.select_runs(
+                &query,
+                &state.tiering,
+                first_local_day,
+                ColdReadScope::for_shape(&plan.shape),
+            ),
             first_local_day,
             plan: query.plan,
             context: query.context,
@@ -328,9 +334,18 @@ impl TieringService {
         tiering: &TieringState,
         first_local_day: Date,
     ) -> Result<NodeResponseStream, QueryError> {
-        let runs = self.select_runs(query, tiering, first_local_day);
+        let scope = ColdReadScope::for_shape(&query.plan.shape);
+        let mut runs = self.select_runs(query, tiering, first_local_day, scope);
         if runs.is_empty() {
-            return self.query_local(query, first_local_day).await;
+            let Some(unread) = self.unread_partitions(query) else {
+                return self.query_local(query, first_local_day, None).await;
+            };
+            // Traces are located before the first part is sent, so the query can still restart.
+            match read_ahead(self.query_local(query, first_local_day, Some(unread)).await?, 1).await {
+                Err(QueryError::Unavailable(reason)) if reason == NEEDS_UNREAD_PARTITIONS => {}
+                outcome => return outcome,
+            }
+            runs = self.select_runs(query, tiering, first_local_day, ColdReadScope::ByIndex);
         }
         if query.context.is_partial_allowed() {
             return self.query_best_effort(query, tiering, runs, first_local_day).await;
@@ -390,7 +405,7 @@ impl TieringService {
                 break;
             }
         }
-        Ok(mark_incomplete(self.query_local(query, first_local_day).await?))
+        Ok(mark_incomplete(self.query_local(query, first_local_day, None).await?))
     }
 
     fn skip_unreadable_runs(&self, query: &TieredQuery, runs: &mut Vec<RunDescriptor>) {
@@ -422,7 +437,13 @@ impl TieringService {
         }
     }
 
-    fn select_runs(&self, query: &TieredQuery, tiering: &TieringState, first_local_day: Date) -> Vec<RunDescriptor> {
+    fn select_runs(
+        &self,
+        query: &TieredQuery,
+        tiering: &TieringState,
+        first_local_day: Date,
+        scope: ColdReadScope,
+    ) -> Vec<RunDescriptor> {
         let plan = &query.plan;
         let is_for_erasure = query.context.is_for_erasure();
         let is_visible = |day: Date| {
@@ -432,7 +453,7 @@ impl TieringService {
                 day >= self.engine.tenant_first_day(plan.tenant)
             }
         };
-        let is_in_scope = |day: Date| match ColdReadScope::for_shape(&plan.shape) {
+        let is_in_scope = |day: Date| match scope {
             ColdReadScope::ByIndex => true,
             ColdReadScope::WholeTraces => is_for_erasure || plan.range.start.day() <= first_local_day,
             ColdReadScope::InRange => plan.range.overlaps(day.start(), day.end()),
@@ -461,7 +482,12 @@ impl TieringService {
 
     /// Queries local partitions only. Excludes the local copies of partitions that this or another node reads from
     /// object storage.
-    async fn query_local(&self, query: &TieredQuery, first_local_day: Date) -> Result<NodeResponseStream, QueryError> {
+    async fn query_local(
+        &self,
+        query: &TieredQuery,
+        first_local_day: Date,
+        unread: Option<Arc<dyn UnreadPartitions>>,
+    ) -> Result<NodeResponseStream, QueryError> {
         if let Some(bucket) = &self.bucket {
             bucket.record_recent_query();
         }
@@ -470,7 +496,6 @@ impl TieringService {
         if !matches!(plan.shape, QueryShape::Usage(_) | QueryShape::TracesById(_)) {
             plan.range = TimeRange::new(plan.range.start.max(first_local_day.start()), plan.range.end);
         }
-        let unread = self.unread_partitions(query);
         match &query.extent {
             // The local copy of a cold partition would conceal that a trace continues in another node's part.
             Some(extent) if matches!(plan.shape, QueryShape::Part(_)) => {
@@ -511,7 +536,7 @@ impl TieringService {
             plan: query.plan.clone(),
             context: query.context.child(),
         };
-        let mut results = match &query.extent {
+        let results = match &query.extent {
             Some(extent) => bucket.query_within(&self.engine, cold_query, extent.clone())?,
             None => (bucket
                 .query(&self.engine, cold_query)
@@ -519,15 +544,20 @@ impl TieringService {
                 .map_ok(NodeResponsePart::Part))
             .boxed(),
         };
-        let buffered: Vec<NodeResponsePart> = results.by_ref().take(buffered_parts).try_collect().await?;
-        let has_ended = buffered.len() < buffered_parts;
-        let buffered = stream::iter(buffered).map(Ok);
-        Ok(if has_ended {
-            buffered.boxed()
-        } else {
-            buffered.chain(results).boxed()
-        })
+        read_ahead(results, buffered_parts).await
     }
+}
+
+/// Returns once `parts` parts, or all parts, are available. Fails if the stream does until then.
+async fn read_ahead(mut results: NodeResponseStream, parts: usize) -> Result<NodeResponseStream, QueryError> {
+    let buffered: Vec<NodeResponsePart> = results.by_ref().take(parts).try_collect().await?;
+    let has_ended = buffered.len() < parts;
+    let buffered = stream::iter(buffered).map(Ok);
+    Ok(if has_ended {
+        buffered.boxed()
+    } else {
+        buffered.chain(results).boxed()
+    })
 }
 
 /// Changes the final part of a result so that the select node knows that data is missing.

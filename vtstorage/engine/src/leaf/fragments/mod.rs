@@ -194,7 +194,10 @@ impl FragmentSearch {
             let hash = search.traces.hash(*trace);
             !search.has_root_in(*trace, window) || early.contains(&hash) || distant.contains(&hash)
         });
-        search.look_up(&Vec::from_iter(unresolved), window)?;
+        let unresolved = Vec::from_iter(unresolved);
+        let hashes = Vec::from_iter(unresolved.iter().map(|trace| search.traces.hash(*trace)));
+        query.check_unread(|unread| !hashes.is_empty() && unread.has_any_trace(&hashes))?;
+        search.look_up(&unresolved, window)?;
         Ok(search)
     }
 

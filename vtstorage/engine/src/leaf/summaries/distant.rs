@@ -13,7 +13,7 @@ use crate::leaf::query::LeafQuery;
 use common_model::ids::TraceId;
 use common_model::span::duration_nanos;
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::contract::CaveatReason;
+use common_plan::contract::{CaveatReason, QueryError};
 use common_plan::query::traces::TraceHorizon;
 use common_plan::query::{QueryShape, SpanField, SpanFilter};
 use std::sync::Arc;
@@ -27,15 +27,12 @@ use xxhash_rust::xxh3::xxh3_128_with_seed;
 /// This many partitions are searched in each direction regardless of the budget. They cover the default retention.
 const MIN_PARTITIONS: usize = 8;
 
-/// The number of lookups, each of one trace in one partition, that a plan may spend on further partitions.
+/// The number of lookups, each of one trace in one partition, that a plan may spend on further partitions if its
+/// result may be partial.
 const LOOKUP_BUDGET: usize = 1 << 22;
 
 const BUDGET_EXCEEDED: &str = "the query evaluates too many traces to search all partitions for their spans, so traces \
     that last more than a week may be incomplete: narrow the query, or set --storage.maxTraceDuration=0";
-const UNREAD_TRACE: &str = "some traces seem to begin in object storage, which this query did not read: \
-    extend the time range to their start";
-const UNREAD_SPAN: &str = "spans in object storage may last into the time range, but this query did not read them: \
-    extend the time range to their start";
 
 /// The state of one plan's search for distant spans.
 pub(in crate::leaf) struct DistantSearch {
@@ -92,7 +89,7 @@ pub(super) fn blocks_before_horizon(
     traces: &Arc<NumberedTraces>,
     wanted: &RowSet,
 ) -> Result<FoundBlocks, StorageError> {
-    report_unread_traces(query, traces, wanted);
+    check_unread_traces(query, traces, wanted)?;
     let horizon = horizon(query).time;
     let mut blocks = look_up(query, starts_between(query, UnixNanos(0), horizon), traces, wanted)?;
     blocks.retain(|_, found| found.block.summary.max_start < horizon.0);
@@ -124,6 +121,12 @@ fn look_up(
 /// Returns the start times of as many of `partitions` as the budget allows for these traces, and charges them to it. The
 /// nearest partition is the first.
 fn affordable_starts(query: &LeafQuery, mut partitions: Vec<TimeRange>, trace_count: usize) -> Option<TimeRange> {
+    if !query.context.is_partial_allowed() {
+        return partitions
+            .into_iter()
+            .reduce(TimeRange::hull)
+            .filter(|_| trace_count > 0);
+    }
     // The steps of a plan that get here run one after another.
     let remaining = &query.distant_search.remaining_lookups;
     let affordable = MIN_PARTITIONS + remaining.load(Ordering::Relaxed).checked_div(trace_count)?;
@@ -149,28 +152,14 @@ fn stored_starts(query: &LeafQuery) -> impl DoubleEndedIterator<Item = TimeRange
     })
 }
 
-/// Adds a caveat if conditions miss the cold part of a trace. A plain list shows by itself that a root is missing.
-fn report_unread_traces(query: &LeafQuery, traces: &NumberedTraces, wanted: &RowSet) {
+/// Fails if conditions would miss the cold part of a trace. A plain list shows by itself that a root is missing.
+fn check_unread_traces(query: &LeafQuery, traces: &NumberedTraces, wanted: &RowSet) -> Result<(), QueryError> {
     let plan = &query.plan;
     let has_no_stages = matches!(&plan.shape, QueryShape::Summaries(search) if search.stages.is_empty());
     if wanted.is_empty() || (has_no_stages && !plan.filter.needs_trace()) {
-        return;
+        return Ok(());
     }
-    if let Some(unread) = &query.distant_search.unread
-        && unread.has_any_trace(&Vec::from_iter(wanted.iter().map(|trace| traces.hash(trace))))
-    {
-        query.context.caveats().add(CaveatReason::IncompleteTrace, UNREAD_TRACE);
-    }
-}
-
-/// Adds a caveat if a search by overlap misses cold spans.
-pub(super) fn report_unread_spans(query: &LeafQuery) {
-    if let Some(unread) = &query.distant_search.unread
-        && query.search_range().matches_overlap
-        && unread.has_span_lasting_until(query.plan.range.start)
-    {
-        query.context.caveats().add(CaveatReason::LongSpans, UNREAD_SPAN);
-    }
+    query.check_unread(|unread| unread.has_any_trace(&Vec::from_iter(wanted.iter().map(|trace| traces.hash(trace)))))
 }
 
 /// Returns the traces with a span that [bridges](TraceHorizon::is_bridged_by) the horizon, possibly with duplicates.

@@ -147,8 +147,9 @@ impl PreparedSummaries {
     pub(super) fn send(&self, query: &Arc<LeafQuery>, parts: &LeafResultSender) -> Result<(), StorageError> {
         let traces = self.find_best_traces(query)?;
         // Cold spans start earlier than all others, so they cannot enter a full list of the newest traces.
-        if traces.len() < self.query.limit || self.query.order == TraceOrder::Slowest {
-            distant::report_unread_spans(query);
+        let has_room = traces.len() < self.query.limit || self.query.order == TraceOrder::Slowest;
+        if has_room && query.search_range().matches_overlap {
+            query.check_unread(|unread| unread.has_span_lasting_until(query.plan.range.start))?;
         }
         for traces in traces.chunks(SUMMARIES_PER_PART) {
             let found = self.summarize(query, traces)?;

@@ -1,11 +1,14 @@
 //! Tests of recent searches for spans and traces that began in a cold partition.
 
 use super::*;
-use common_plan::contract::{CaveatReason, PlanHints, collect};
+use common_model::span::{Resource, SERVICE_NAME, SpanKind};
+use common_model::value::Attribute;
+use common_plan::contract::{PlanHints, collect};
+use common_plan::query::graph::{CallFunction, CallGroup, ConnectionType, ServiceGraphQuery};
 use common_plan::query::{Predicate, SpanExpr, TraceField};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_recent_search_reports_missed_cold_spans_without_the_bucket() {
+async fn a_recent_query_reads_cold_partitions_only_for_traces_that_began_there() {
     let root = tempfile::tempdir().unwrap();
     let mut store = TieringFixture::with_spans(root.path(), "0s").await;
     let today = TODAY.start();
@@ -15,6 +18,11 @@ async fn a_recent_search_reports_missed_cold_spans_without_the_bucket() {
     };
     let step = |trace| Span {
         parent_span_id: Some(span(trace, 0).span_id),
+        kind: SpanKind::SERVER,
+        resource: Arc::new(Resource {
+            attributes: vec![Attribute::new(SERVICE_NAME, "late")],
+            ..Resource::default()
+        }),
         start: today,
         end: today,
         ..span(trace, 4)
@@ -30,29 +38,45 @@ async fn a_recent_search_reports_missed_cold_spans_without_the_bucket() {
         sleep(Duration::from_millis(10)).await;
     }
     store.service.fetch_indexes().await;
-    std::fs::rename(&store.bucket, root.path().join("unmounted")).unwrap();
 
-    let with_root = |trace| {
-        let has_id = SpanFilter::text_equals(Column::Field(SpanField::TraceId), &trace_id(trace).to_string());
-        has_id.and(SpanFilter::value(
-            SpanExpr::Trace(TraceField::RootName),
-            Predicate::Exists,
-        ))
-    };
-    for (filter, matches_overlap, expected) in [
-        (SpanFilter::All, true, Some(CaveatReason::LongSpans)),
-        (SpanFilter::All, false, None),
-        (with_root(5), false, Some(CaveatReason::IncompleteTrace)),
-        (with_root(TRACE_COUNT), false, None),
-    ] {
+    let run = async |filter, shape, matches_overlap| {
         let plan = QueryPlan {
             tenant: TENANTS[0],
             range: TODAY.time_range(),
             filter,
-            shape: QueryShape::Summaries(SummariesQuery::new(10, TraceOrder::Newest, 1, Vec::new())),
+            shape,
         };
         let context = QueryContext::unlimited().with_hints(PlanHints::for_search(matches_overlap));
-        collect(&*store.service, plan, context.clone()).await.unwrap();
-        assert_eq!(context.caveats().list().first().map(|caveat| caveat.reason), expected);
-    }
+        let result = collect(&*store.service, plan, context.clone()).await.unwrap();
+        assert_eq!(context.caveats().list(), []);
+        result
+    };
+    let count_matches = async |trace, needs_root: bool, matches_overlap| {
+        let mut filter = SpanFilter::text_equals(Column::Field(SpanField::TraceId), &trace_id(trace).to_string());
+        if needs_root {
+            filter = filter.and(SpanFilter::value(
+                SpanExpr::Trace(TraceField::RootName),
+                Predicate::Exists,
+            ));
+        }
+        let shape = QueryShape::Summaries(SummariesQuery::new(10, TraceOrder::Newest, 1, Vec::new()));
+        run(filter, shape, matches_overlap)
+            .await
+            .into_summaries()
+            .unwrap()
+            .len()
+    };
+    assert_eq!(count_matches(0, false, true).await, 1);
+    assert_eq!(count_matches(5, true, false).await, 1);
+    let graph = QueryShape::ServiceGraph(ServiceGraphQuery {
+        by: Vec::new(),
+        functions: vec![CallFunction::Calls],
+    });
+    let groups = run(SpanFilter::All, graph, false).await.into_groups().unwrap();
+    let is_late_call = |edge: CallGroup<'_>| edge.connection == ConnectionType::Direct && edge.server == "late";
+    assert!(CallGroup::all(&groups).any(is_late_call));
+
+    std::fs::rename(&store.bucket, root.path().join("unmounted")).unwrap();
+    assert_eq!(count_matches(0, false, false).await, 0);
+    assert_eq!(count_matches(TRACE_COUNT, true, false).await, 0);
 }

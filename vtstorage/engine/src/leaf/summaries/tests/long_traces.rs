@@ -114,7 +114,7 @@ fn a_long_span_does_not_open_the_blocks_that_it_outlasts() {
 }
 
 #[test]
-fn partitions_beyond_the_lookup_budget_cause_a_caveat() {
+fn the_lookup_budget_applies_only_if_the_result_may_be_partial() {
     let mut spans: Vec<Span> = (0..12)
         .map(|day| span(day, 1, "order", NOON + day * 24 * HOUR))
         .collect();
@@ -125,8 +125,15 @@ fn partitions_beyond_the_lookup_budget_cause_a_caveat() {
         named("refund").and(longer_than(48)),
         hours(300, 300),
     );
-    for (budget, traces, reasons) in [(100, 1, vec![]), (0, 0, vec![CaveatReason::IncompleteTrace])] {
-        let context = QueryContext::unlimited();
+    for (partial_allowed, budget, traces, reasons) in [
+        (true, 100, 1, vec![]),
+        (true, 0, 0, vec![CaveatReason::IncompleteTrace]),
+        (false, 0, 1, vec![]),
+    ] {
+        let context = QueryContext::unlimited().with_options(common_plan::contract::PlanOptions {
+            partial_allowed,
+            ..Default::default()
+        });
         let mut query = indexed_query(&plan, &spans, &view, &context);
         query.max_trace_duration = Some(MAX_TRACE_DURATION);
         query.distant_search.remaining_lookups = budget.into();
