@@ -13,6 +13,7 @@ use axum::routing::get;
 use common_model::otlp::encode::{group_by_origin, protobuf};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
+use common_plan::query::scalar::TimeRole;
 use common_plan::query::scalar::format_rfc3339;
 use common_plan::query::{QueryPlan, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanFilter};
 use common_plan::schedule::maybe_yield;
@@ -113,8 +114,9 @@ async fn export_spans(
 
 /// Parses the half-open range `[start, end)`, so that the end of one request can be the start of the next.
 fn parse_time_range(params: &UrlParams, now: UnixNanos) -> Result<TimeRange, ParamError> {
-    let start = parse_time_param(params, "start", now)?;
-    let end = parse_time_param(params, "end", now)?;
+    let start = parse_time_param(params, "start", TimeRole::Start, now)?;
+    // The end is the start of the next request, and an export must reach any stored day.
+    let end = parse_time_param(params, "end", TimeRole::Start, now)?;
     match start.zip(end) {
         Some((start, end)) if start < end => Ok(TimeRange::new(start, UnixNanos(end.0 - 1))),
         Some(_) => Err(ParamError::InvalidCombination("end must be after start")),
@@ -172,11 +174,12 @@ mod tests {
         for query in [
             "start=1970-01-02&end=1970-01-03",
             "start=1970-01-02T00:00:00Z&end=1970-01-03T01:00:00+01:00",
-            "start=86400&end=172800",
             "start=now-1d&end=now",
         ] {
             assert_eq!(parse(query).unwrap(), Date(1).time_range(), "{query}");
         }
+        let range = parse("start=1728000000&end=1728086400000").unwrap();
+        assert_eq!(range, Date(20_000).time_range());
     }
 
     #[test]
@@ -184,7 +187,7 @@ mod tests {
         for (query, expected) in [
             ("start=now-1h", "are required"),
             ("start=now&end=now", "after start"),
-            ("start=yesterday&end=now", "start must be"),
+            ("start=yesterday&end=now", "start: expected a time"),
         ] {
             let message = parse(query).unwrap_err().to_string();
             assert!(message.contains(expected), "{query}: {message}");

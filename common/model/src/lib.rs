@@ -3,6 +3,7 @@
 //! | Module | Contents |
 //! |---|---|
 //! | [`span`], [`value`], [`ids`] | Spans, attribute values, and the ids of traces, spans and tenants |
+//! | [`pasted`] | Reads ids in the forms in which users paste them |
 //! | [`time`], [`date`], [`calendar`] | Timestamps, time ranges, UTC days and calendar dates |
 //! | [`today`] | The current day for retention, guarded against wrong clocks |
 //! | [`otlp`] | Reads OTLP directly from bytes, without building messages, and writes it |
@@ -17,6 +18,7 @@ pub mod erasure;
 pub mod ids;
 pub mod invariant;
 pub mod otlp;
+pub mod pasted;
 pub mod span;
 pub mod text;
 pub mod time;

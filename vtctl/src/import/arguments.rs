@@ -4,7 +4,7 @@ use crate::argument_error::ArgumentError;
 use crate::tenant::TenantRef;
 use clap::{ArgGroup, Args};
 use common_base::config::ByteSize;
-use common_plan::query::scalar::TimeArgument;
+use common_plan::query::scalar::{TimeArgument, TimeRole};
 use reqwest::Url;
 use std::path::PathBuf;
 
@@ -24,10 +24,10 @@ pub(crate) struct ImportArguments {
     #[arg(long, value_name = "URL", value_parser = parse_url, requires = "start", verbatim_doc_comment)]
     pub(super) victoriatraces: Option<Url>,
     /// Only spans from this time on: 2026-12-01, 2026-12-01T08:00:00Z, Unix seconds, or now-7d. Required with a URL
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| TimeArgument::parse(text, TimeRole::Start))]
     pub(super) start: Option<TimeArgument>,
     /// Only spans before this time. A date means its first moment in UTC. Default with a URL: now
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| TimeArgument::parse(text, TimeRole::Exact))]
     pub(super) end: Option<TimeArgument>,
     /// The tenant that receives the spans: an id such as 1:0, or a name. Default: the user's own tenant, or 0:0
     #[arg(long, value_name = "TENANT")]
@@ -62,8 +62,4 @@ fn parse_url(text: &str) -> Result<Url, ArgumentError> {
         .ok_or(ArgumentError::UnknownForm(
             "a URL that begins with http:// or https:// and has no parameters",
         ))
-}
-
-fn parse_time(text: &str) -> Result<TimeArgument, ArgumentError> {
-    TimeArgument::parse(text).ok_or(ArgumentError::UnknownForm(TimeArgument::FORMS))
 }

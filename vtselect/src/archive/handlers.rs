@@ -6,6 +6,7 @@ use axum::http::request::Parts;
 use axum::routing::get;
 use axum::{Json, Router};
 use common_model::ids::TraceId;
+use common_model::pasted::PastedId as _;
 use common_server::api::archive::ArchivedTrace;
 use std::sync::Arc;
 use utoipa::OpenApi;
@@ -72,6 +73,5 @@ async fn archive_trace(
 }
 
 fn parse_trace_id(text: &str) -> Result<TraceId, ArchiveApiError> {
-    text.parse::<TraceId>()
-        .map_err(|error| ArchiveApiError::bad_request(format!("trace id: {error}")))
+    TraceId::from_pasted(text).map_err(|error| ArchiveApiError::bad_request(format!("trace id: {error}")))
 }

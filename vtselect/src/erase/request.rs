@@ -7,11 +7,12 @@ use axum::extract::Request;
 use axum::http::request::Parts;
 use common_model::erasure::{AttributeOwner, ErasureTarget, sha256};
 use common_model::ids::{TenantId, TraceId};
+use common_model::pasted::PastedId as _;
 use common_model::span::SERVICE_NAME;
 use common_model::span::weight::WEIGHT_KEY;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::SpanSource;
-use common_plan::query::scalar::TimeArgument;
+use common_plan::query::scalar::{TimeArgument, TimeRole};
 use common_server::access::{Permission, Principal};
 use common_server::audit::AuditContext;
 use common_server::running_queries::QueryCaller;
@@ -231,20 +232,23 @@ impl ErasureParams {
 }
 
 fn parse_trace_ids(text: &str) -> Result<Vec<TraceId>, ParamError> {
-    let ids = text.split(',').map(|id| id.trim().parse());
+    let ids = text.split(',').map(TraceId::from_pasted_in_filter);
     ids.collect::<Result<_, _>>()
         .map_err(|error| ParamError::unparsable("trace_id", error))
 }
 
 fn parse_range(params: &UrlParams) -> Result<TimeRange, ParamError> {
-    let start = parse_absolute_time(params, "start")?.unwrap_or(TimeRange::ALL.start);
-    let end = parse_absolute_time(params, "end")?.unwrap_or(TimeRange::ALL.end);
+    let resolve = |time: TimeArgument| time.resolve(UnixNanos::default());
+    let start = parse_absolute_time(params, "start", TimeRole::Start)?.map_or(TimeRange::ALL.start, resolve);
+    // An end in the far future may be a typo, which would erase more than intended.
+    let end_argument = parse_absolute_time(params, "end", TimeRole::Exact)?;
+    let end = end_argument.map_or(TimeRange::ALL.end, resolve);
     if end < start {
         return Err(ParamError::InvalidCombination("end is before start"));
     }
     // A date could mean the start or the end of its day. Excluding the day erases less, and selects the same spans as an
     // export with the same dates.
-    match params.get("end").and_then(TimeArgument::parse) {
+    match end_argument {
         Some(TimeArgument::Date(_)) if end == start => Err(ParamError::InvalidCombination(
             "the time range is empty, because a date as end excludes that day: to include it, specify the next day",
         )),
@@ -253,20 +257,19 @@ fn parse_range(params: &UrlParams) -> Result<TimeRange, ParamError> {
     }
 }
 
-fn parse_absolute_time(params: &UrlParams, name: &'static str) -> Result<Option<UnixNanos>, ParamError> {
+fn parse_absolute_time(
+    params: &UrlParams,
+    name: &'static str,
+    role: TimeRole,
+) -> Result<Option<TimeArgument>, ParamError> {
     let Some(text) = params.get(name) else { return Ok(None) };
-    match TimeArgument::parse(text) {
-        Some(TimeArgument::Date(date)) => Ok(Some(date.start())),
-        Some(TimeArgument::Timestamp(time)) => Ok(Some(time)),
-        Some(TimeArgument::BeforeNow(_)) => Err(ParamError::invalid(
+    match TimeArgument::parse(text, role).map_err(|error| ParamError::unparsable(name, error))? {
+        TimeArgument::Relative(_) => Err(ParamError::invalid(
             name,
             "must be an absolute time such as 2026-12-20T08:00:00Z: a relative time would move between the dry run \
              and the erasure",
         )),
-        None => Err(ParamError::invalid(
-            name,
-            "must be a Unix timestamp in seconds, a date such as 2026-12-20, or a time such as 2026-12-20T08:00:00Z",
-        )),
+        time => Ok(Some(time)),
     }
 }
 
@@ -342,12 +345,13 @@ mod tests {
 
     #[test]
     fn end_includes_a_timestamp_but_excludes_a_date() {
-        let start = UnixNanos::from_secs(86_400);
-        let midnight = UnixNanos::from_secs(172_800);
+        let start = UnixNanos::from_secs(1_767_225_600);
+        let midnight = UnixNanos::from_secs(1_767_312_000);
         for (form, end) in [
-            ("start=86400&end=172800", midnight),
-            ("start=1970-01-02&end=1970-01-03T00:00:00Z", midnight),
-            ("start=1970-01-02&end=1970-01-03", UnixNanos(midnight.0 - 1)),
+            ("start=1767225600&end=1767312000", midnight),
+            ("start=1767225600000&end=1767312000000", midnight),
+            ("start=2026-01-01&end=2026-01-02T00:00:00Z", midnight),
+            ("start=2026-01-01&end=2026-01-02", UnixNanos(midnight.0 - 1)),
         ] {
             let range = parse_range(&UrlParams::parse(Some(form))).unwrap();
             assert_eq!(range, TimeRange::new(start, end), "{form}");
@@ -363,14 +367,13 @@ mod tests {
             ("q={}", "what must be"),
             ("what=traces&q={}&strat=5", "\"strat\""),
             ("what=traces&q={}&end=5&end=6", "end is given more"),
-            (
-                "what=traces&q={}&end=1700000000000",
-                "end must be a Unix timestamp in seconds",
-            ),
+            ("what=traces&q={}&start=170000000", "not a plausible time"),
+            ("what=traces&q={}&end=7700000000", "not a plausible time"),
+            ("what=traces&trace_id=5b8efff7", "a complete id"),
             ("what=traces&q={}&start=", "start is empty"),
             ("what=traces&q={}&start=5&end", "end is empty"),
             ("what=attribute&q={}&key=a&level=", "level is empty"),
-            ("what=traces&q={}&start=6&end=5", "before start"),
+            ("what=traces&q={}&start=1700000006&end=1700000005", "before start"),
             ("what=traces&q={}&start=now-1h", "start must be an absolute time"),
             ("what=traces&q={}&end=now", "end must be an absolute time"),
             ("what=traces&q={}&start=2026-12-20&end=2026-12-20", "the next day"),

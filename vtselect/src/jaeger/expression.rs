@@ -10,6 +10,7 @@ use super::grpc::message::expression::{Call, Scalar};
 use super::service;
 use crate::tag_match::tag_alternatives;
 use common_model::ids::{SpanId, TraceId};
+use common_model::pasted::PastedId;
 use common_model::value::AttrValue;
 use common_plan::contract::QueryError;
 use common_plan::query::regexp::{RegexpError, to_regex};
@@ -297,13 +298,8 @@ impl JaegerOperand {
             (JaegerOperandType::Time, "") => parse_rfc3339(text).map(AttrValue::Int),
             (JaegerOperandType::SpanKind, "" | "string") => enum_value(&KINDS, text),
             (JaegerOperandType::Status, "" | "string") => enum_value(&STATUSES, text),
-            // Ids are stored zero-padded to their full length.
-            (JaegerOperandType::TraceId, "" | "string") => {
-                Some(text.parse().map_or(text.into(), |id: TraceId| id.to_string().into()))
-            }
-            (JaegerOperandType::SpanId, "" | "string") => {
-                Some(text.parse().map_or(text.into(), |id: SpanId| id.to_string().into()))
-            }
+            (JaegerOperandType::TraceId, "" | "string") => stored_id::<TraceId>(text),
+            (JaegerOperandType::SpanId, "" | "string") => stored_id::<SpanId>(text),
             (JaegerOperandType::Text | JaegerOperandType::Service | JaegerOperandType::Attribute, "" | "string") => {
                 Some(text.into())
             }
@@ -328,6 +324,14 @@ impl JaegerOperand {
 /// Span kind names, indexed by their numeric value.
 const KINDS: [&str; 6] = ["unspecified", "internal", "server", "client", "producer", "consumer"];
 const STATUSES: [&str; 3] = ["unset", "ok", "error"];
+
+/// Returns an id in the form in which spans store it. An empty string stands for no id.
+fn stored_id<I: PastedId>(text: &str) -> Option<AttrValue> {
+    if text.is_empty() {
+        return Some(text.into());
+    }
+    I::from_pasted_in_filter(text).ok().map(|id| id.to_string().into())
+}
 
 fn enum_value(names: &[&str], name: &str) -> Option<AttrValue> {
     let index = names.iter().position(|candidate| *candidate == name)?;

@@ -2,9 +2,10 @@
 //! text, is ignored.
 
 use super::envelope::JaegerApiError;
+use common_model::time::UnixNanos;
+use common_plan::query::scalar::{TimeArgument, TimeRole};
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::ops::Range;
 use vtselect_go_formats::duration;
 use vtselect_go_formats::go_bool;
 use vtselect_runner::http::UrlParams;
@@ -27,33 +28,16 @@ pub(crate) fn unsigned(params: &UrlParams, name: &str) -> Result<Option<u64>, Ja
     Ok(integer(params, name)?.map(|number| u64::try_from(number).unwrap_or(0)))
 }
 
-/// Time units, each with its number of units per second.
-const TIME_UNITS: [(&str, u64); 4] = [
-    ("seconds", 1),
-    ("milliseconds", 1_000),
-    ("microseconds", 1_000_000),
-    ("nanoseconds", 1_000_000_000),
-];
-/// The years 2000 to 2100, in Unix seconds.
-const PLAUSIBLE_UNIX_SECONDS: Range<u64> = 946_684_800..4_102_444_800;
-
-/// Parses a Unix timestamp in `unit`. Returns `None` if the parameter is missing or empty. Users often use the wrong
-/// unit and would get no traces without knowing why, so a number that is a plausible timestamp in another unit is an
-/// error.
-pub(crate) fn timestamp(params: &UrlParams, name: &str, unit: &str) -> Result<Option<u64>, JaegerApiError> {
-    let Some(number) = unsigned(params, name)? else {
-        return Ok(None);
-    };
-    match TIME_UNITS
-        .iter()
-        .find(|(_, per_second)| PLAUSIBLE_UNIX_SECONDS.contains(&(number / per_second)))
-    {
-        Some((likely_unit, _)) if *likely_unit != unit => Err(parse_error(
-            name,
-            format_args!("expected a Unix timestamp in {unit}, got {number}, which seems to be in {likely_unit}"),
-        )),
-        _ => Ok(Some(number)),
-    }
+/// Parses a time. Returns `None` if the parameter is missing or empty.
+pub(crate) fn time(
+    params: &UrlParams,
+    name: &str,
+    role: TimeRole,
+    now: UnixNanos,
+) -> Result<Option<UnixNanos>, JaegerApiError> {
+    let Some(text) = params.get(name) else { return Ok(None) };
+    let time = TimeArgument::parse(text, role).map_err(|error| parse_error(name, error))?;
+    Ok(Some(time.resolve(now)))
 }
 
 /// Parses a duration in Go syntax into nanoseconds. Returns 0 if the parameter is missing.

@@ -3,12 +3,13 @@
 use super::envelope::JaegerApiError;
 use super::expression;
 use super::grpc::message::expression::Call as FilterExpression;
-use super::ids::parse_trace_id;
 use super::params;
 use super::service;
 use super::tags::tag_filter;
 use common_model::ids::{TenantId, TraceId};
+use common_model::pasted::PastedId as _;
 use common_model::time::{TimeRange, UnixNanos};
+use common_plan::query::scalar::TimeRole;
 use common_plan::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -150,20 +151,10 @@ pub(crate) fn parse(
     })
 }
 
-/// Parses `start` and `end`, which are in microseconds.
 fn time_range(query: &UrlParams, now: UnixNanos) -> Result<TimeRange, JaegerApiError> {
-    let start = match params::timestamp(query, "start", "microseconds")? {
-        Some(micros) => UnixNanos::from_micros(micros),
-        None => now.saturating_sub(DEFAULT_LOOKBACK),
-    };
-    let end = match params::timestamp(query, "end", "microseconds")? {
-        Some(micros) => UnixNanos(
-            UnixNanos::from_micros(micros)
-                .0
-                .saturating_add(LAST_NANO_OF_MICROSECOND),
-        ),
-        None => now,
-    };
+    let start = params::time(query, "start", TimeRole::Start, now)?.unwrap_or(now.saturating_sub(DEFAULT_LOOKBACK));
+    let end = params::time(query, "end", TimeRole::End, now)?;
+    let end = end.map_or(now, |end| UnixNanos(end.0.saturating_add(LAST_NANO_OF_MICROSECOND)));
     Ok(TimeRange::new(start, end))
 }
 
@@ -207,7 +198,7 @@ fn trace_ids(query: &UrlParams, max_traces: usize) -> Result<Vec<TraceId>, Jaege
     let mut ids = Vec::new();
     let mut seen = HashSet::new();
     for text in query.all("traceID") {
-        let id = parse_trace_id(text)
+        let id = TraceId::from_pasted(text)
             .map_err(|e| JaegerApiError::bad_request(format!("cannot parse traceID param: {e}")))?;
         if seen.insert(id) {
             ids.push(id);
@@ -264,10 +255,14 @@ mod tests {
     #[test]
     fn all_conditions_apply_to_the_same_span() {
         let plan = plan(concat!(
-            "service=shop&operation=GET+%2F&start=10&end=20&limit=7&minDuration=1ms&maxDuration=1.5s",
+            "service=shop&operation=GET+%2F&start=1000000000000010&end=1000000000000020",
+            "&limit=7&minDuration=1ms&maxDuration=1.5s",
             "&tag=a:b:c&tags=%7B%22a%22%3A%22x%22%7D&lookback=1h"
         ));
-        assert_eq!(plan.range, TimeRange::new(UnixNanos(10_000), UnixNanos(20_999)));
+        assert_eq!(
+            plan.range,
+            TimeRange::new(UnixNanos(NOW.0 + 10_000), UnixNanos(NOW.0 + 20_999))
+        );
         assert_eq!(
             plan.shape,
             QueryShape::Search {
@@ -309,16 +304,8 @@ mod tests {
     #[test]
     fn invalid_parameters_are_rejected_by_name() {
         for (query, message) in [
-            (
-                "start=x",
-                "unable to parse param 'start': expected an integer, got \"x\"",
-            ),
-            (
-                "start=1766245680",
-                "'start': expected a Unix timestamp in microseconds, got 1766245680, which seems to be in seconds",
-            ),
-            ("end=1766245680000", "which seems to be in milliseconds"),
-            ("end=1766245680000000000", "which seems to be in nanoseconds"),
+            ("start=x", "unable to parse param 'start': expected a time"),
+            ("end=3600", "not a plausible time"),
             (
                 "minDuration=5",
                 "unable to parse param 'minDuration': expected a duration",
@@ -336,7 +323,7 @@ mod tests {
             ("traceID=x", "cannot parse traceID param"),
             ("traceID=", "cannot parse traceID param"),
             ("raw=maybe", "unable to parse param 'raw'"),
-            ("start=20&end=10", "start time must be before end time"),
+            ("start=1766245620&end=1766245610", "start time must be before end time"),
             ("tag=a:~(", "invalid regular expression"),
         ] {
             let error = parse_request(query).unwrap_err();

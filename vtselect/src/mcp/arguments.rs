@@ -5,11 +5,10 @@ use super::render::{self, MAX_NAME_BYTES, quoted};
 use super::report::ToolError;
 use super::tool::{McpTool, ToolParameter, ToolParameterType};
 use common_base::similar_names::closest_match;
+use common_model::pasted::PastedId;
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::query::scalar::{TimeArgument, parse_duration};
+use common_plan::query::scalar::{TimeArgument, TimeRole, parse_duration};
 use serde_json::{Map, Value};
-use std::fmt::Display;
-use std::str::FromStr;
 use std::time::Duration;
 
 const MAX_STRING_ARGUMENT_BYTES: usize = 4_000;
@@ -68,12 +67,8 @@ impl ToolArguments {
     }
 
     /// Parses an argument as one or more trace or span ids.
-    pub(super) fn ids<I: FromStr<Err: Display>>(&self, name: &str) -> Result<Vec<I>, ToolError> {
-        let parse_id = |text: &str| {
-            text.trim()
-                .parse::<I>()
-                .map_err(|error| ToolError::new(format!("{name}: {error}.")))
-        };
+    pub(super) fn ids<I: PastedId>(&self, name: &str) -> Result<Vec<I>, ToolError> {
+        let parse_id = |text: &str| I::from_pasted(text).map_err(|error| ToolError::new(format!("{name}: {error}.")));
         self.string(name)
             .into_iter()
             .chain(self.strings(name))
@@ -219,25 +214,10 @@ fn parse_duration_nanos(text: &str) -> Option<i64> {
         .or_else(|| parse_duration(&text))
 }
 
-/// Parses a [`TimeArgument`], or one of the looser spellings that models use.
 fn parse_time(text: &str, now: UnixNanos) -> Option<UnixNanos> {
-    let nanos = if let Some(before) = parse_duration_nanos(text.trim_end_matches("ago")) {
-        // A bare duration always refers to the past, whatever its sign.
-        now.0.saturating_sub(before.unsigned_abs())
-    } else if let Some(offset) = text.strip_prefix("now").and_then(parse_duration_nanos) {
-        now.0.saturating_add_signed(offset)
-    } else if let Ok(number) = text.parse::<u64>() {
-        // A short number is more likely a duration without its unit than a time in 1970.
-        if text.len() < 10 {
-            return None;
-        }
-        // The number of digits decides between seconds, milliseconds, microseconds and nanoseconds.
-        number.checked_mul(1_000u64.pow((21 - text.len().min(21) as u32) / 3))?
-    } else {
-        TimeArgument::parse(text)?.resolve(now).0
-    };
+    let time = TimeArgument::parse(text, TimeRole::Exact).ok()?.resolve(now);
     // Storage uses signed nanoseconds, and ranges are later widened to whole steps, so leave headroom.
-    (nanos < i64::MAX.cast_unsigned() / 2).then_some(UnixNanos(nanos))
+    (time.0 < i64::MAX.cast_unsigned() / 2).then_some(time)
 }
 
 #[cfg(test)]

@@ -4,22 +4,18 @@ use super::error::PromApiError;
 use axum::extract::{FromRequest, Request};
 use axum::http::header::CONTENT_TYPE;
 use common_model::ids::TenantId;
-use common_model::time::UnixNanos;
-use common_plan::query::scalar::{parse_duration, parse_rfc3339_url_param};
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::query::scalar::{TimeRole, parse_duration};
 use common_server::http::victoriatraces::{RouteGroup, check_options};
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::tenant_from_headers;
 use std::time::Duration;
 use vtselect_go_formats::duration;
 use vtselect_runner::http::{UrlParams, read_body};
-use vtselect_runner::query::{QueryRequest, ResultKind};
+use vtselect_runner::query::{QueryRequest, ResultKind, parse_time_param};
 
 /// Maximum size of a form body.
 const MAX_FORM_BYTES: usize = 1 << 20;
-
-/// Larger timestamps are interpreted as milliseconds. As seconds, they would be more than a thousand years in the
-/// future.
-const MAX_TIMESTAMP_SECS: f64 = 1e11;
 
 /// The parameters and tenant of a Prometheus API request.
 #[derive(Clone, Debug)]
@@ -66,23 +62,26 @@ impl PromApiRequest {
         self.params.get(name).ok_or_else(missing)
     }
 
-    /// Parses a time parameter: a Unix timestamp in seconds, or RFC 3339.
-    pub(super) fn time(&self, name: &str) -> Result<Option<UnixNanos>, PromApiError> {
-        let Some(text) = self.params.get(name) else {
-            return Ok(None);
-        };
-        // Grafana's probe for exemplar support sends milliseconds.
-        let to_nanos = |seconds: f64| seconds * if seconds > MAX_TIMESTAMP_SECS { 1e6 } else { 1e9 };
-        let nanos = match text.parse::<f64>() {
-            Ok(seconds) if seconds.is_finite() => Some(to_nanos(seconds).max(0.0) as u64),
-            _ => parse_rfc3339_url_param(text).and_then(|nanos| u64::try_from(nanos).ok()),
-        };
-        let invalid = || {
-            PromApiError::bad_request(format!(
-                "{name}: expected a Unix timestamp in seconds or a time such as 2026-01-31T12:00:00Z, got {text:?}"
-            ))
-        };
-        nanos.map(|nanos| Some(UnixNanos(nanos))).ok_or_else(invalid)
+    /// Parses `time`, the evaluation time of an instant query.
+    pub(super) fn eval_time(&self) -> Result<UnixNanos, PromApiError> {
+        let now = UnixNanos::now();
+        Ok(self.time("time", TimeRole::Start, now)?.unwrap_or(now))
+    }
+
+    /// Parses `start` and `end`. The default is the period of `default_length` that ends now.
+    pub(super) fn range(&self, default_length: Duration) -> Result<TimeRange, PromApiError> {
+        let now = UnixNanos::now();
+        let end = self.time("end", TimeRole::End, now)?.unwrap_or(now);
+        let start = self.time("start", TimeRole::Start, now)?;
+        let range = TimeRange::new(start.unwrap_or(end.saturating_sub(default_length)), end);
+        if range.is_empty() {
+            return Err(PromApiError::bad_request("end is before start"));
+        }
+        Ok(range)
+    }
+
+    fn time(&self, name: &'static str, role: TimeRole, now: UnixNanos) -> Result<Option<UnixNanos>, PromApiError> {
+        parse_time_param(&self.params, name, role, now).map_err(|error| PromApiError::bad_request(error.to_string()))
     }
 
     /// Parses a duration parameter: a number of seconds, or a value with Prometheus or Go units.

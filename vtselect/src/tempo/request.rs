@@ -11,13 +11,13 @@ use axum::http::{Extensions, HeaderMap};
 use common_model::ids::TenantId;
 use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use common_plan::contract::PlanHints;
-use common_plan::query::scalar::parse_duration;
+use common_plan::query::scalar::{TimeRole, format_rfc3339, parse_duration};
 use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::tenant_from_headers;
 use vtselect_go_formats::duration::{self, DurationError};
 use vtselect_runner::http::UrlParams;
-use vtselect_runner::query::{QueryLanguage, QueryRequest, QueryRunOutput, ResultKind};
+use vtselect_runner::query::{QueryLanguage, QueryRequest, QueryRunOutput, ResultKind, parse_time_param};
 use vtselect_traceql::ast::TraceQlQuery;
 use vtselect_traceql::{parse, suggest_query};
 
@@ -35,8 +35,7 @@ pub(super) struct TempoCall {
     path_and_query: String,
 }
 
-/// Largest accepted Unix timestamp in seconds. It is about three thousand years in the future.
-const MAX_UNIX_SECONDS: usize = 99_999_999_999;
+const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 /// Media type of Tempo's JSON format for LLMs.
 const LLM_MEDIA_TYPE: &str = "application/vnd.grafana.llm";
@@ -135,30 +134,32 @@ impl TempoCall {
         Ok(plan)
     }
 
-    /// Returns the range from `start` to `end`, including the whole second of `end`. A missing bound is unlimited.
+    /// Returns the range from `start` to `end`. An `end` without a fraction includes its whole second. A missing bound
+    /// is unlimited.
     pub(super) fn range(&self) -> Result<TimeRange, TempoApiError> {
-        let start = self.unix_seconds("start")?;
-        let end = self.unix_seconds("end")?;
-        if let (Some(start), Some(end)) = (start, end)
-            && end <= start
-        {
-            let message = format!("start must be before end, got start={start} and end={end}");
-            return Err(TempoApiError::bad_request(message));
+        let now = UnixNanos::now();
+        let start = self
+            .time("start", TimeRole::Start, now)?
+            .unwrap_or(TimeRange::ALL.start);
+        let mut end = self.time("end", TimeRole::End, now)?.unwrap_or(TimeRange::ALL.end);
+        check_time_order(start, end)?;
+        if end.0.is_multiple_of(NANOS_PER_SECOND) {
+            end.0 += NANOS_PER_SECOND - 1;
         }
-        Ok(TimeRange {
-            start: start.map_or(TimeRange::ALL.start, UnixNanos::from_secs),
-            end: end.map_or(TimeRange::ALL.end, |end| UnixNanos(UnixNanos::from_secs(end + 1).0 - 1)),
-        })
+        Ok(TimeRange::new(start, end))
     }
 
-    fn unix_seconds(&self, name: &str) -> Result<Option<u64>, TempoApiError> {
-        let invalid_timestamp = |_| {
-            let found = self.params.get(name).unwrap_or_default();
-            TempoApiError::bad_request(format!("{name}: expected a Unix timestamp in seconds, got {found:?}"))
-        };
-        // Grafana sends 0 for an unset time.
-        let seconds = self.integer(name, 0, MAX_UNIX_SECONDS).map_err(invalid_timestamp)?;
-        Ok(seconds.map(|seconds| seconds as u64).filter(|seconds| *seconds > 0))
+    /// Parses a time parameter. Returns `None` if it is missing, empty or 0, which Grafana sends for an unset time.
+    pub(super) fn time(
+        &self,
+        name: &'static str,
+        role: TimeRole,
+        now: UnixNanos,
+    ) -> Result<Option<UnixNanos>, TempoApiError> {
+        if self.params.get(name) == Some("0") {
+            return Ok(None);
+        }
+        parse_time_param(&self.params, name, role, now).map_err(|error| TempoApiError::bad_request(error.to_string()))
     }
 
     /// Parses an integer parameter in `min..=max`. Returns `None` if it is missing or empty.
@@ -190,6 +191,16 @@ impl TempoCall {
             .transpose();
         nanos.map_err(|error| TempoApiError::bad_request(format!("{name}: {error}")))
     }
+}
+
+pub(super) fn check_time_order(start: UnixNanos, end: UnixNanos) -> Result<(), TempoApiError> {
+    if start < end {
+        return Ok(());
+    }
+    let [start, end] = [start, end].map(|time| format_rfc3339(time.0.cast_signed()));
+    Err(TempoApiError::bad_request(format!(
+        "start must be before end, got start={start} and end={end}"
+    )))
 }
 
 /// Parses a TraceQL query. If the text is in another query language, the error names that language. It also suggests

@@ -52,10 +52,11 @@ pub(super) async fn conversation(State(api): State<Arc<UiApi>>, request: UiReque
 pub(super) async fn message(State(api): State<Arc<UiApi>>, request: UiRequest) -> Result<Response, UiApiError> {
     let trace = request.ids::<TraceId>("trace_id", 1)?.pop().unwrap_or_default();
     let span = request.ids::<SpanId>("span_id", 1)?.pop().unwrap_or_default();
-    let hash = request.ids::<String>("hash", 1)?.pop().unwrap_or_default();
+    let hash = request.params.get("hash");
+    let hash = hash.ok_or_else(|| UiApiError::bad_request("hash is missing"))?;
     let session = request.begin_session(&api.runner).await?;
     session.open_traces(&[trace]);
-    let text = request.reader(&session).full_text(trace, span, &hash).await?;
+    let text = request.reader(&session).full_text(trace, span, hash).await?;
     session.mark_completed();
     if text.is_none() {
         session.caveats().check_not_found()?;

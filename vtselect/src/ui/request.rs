@@ -6,13 +6,13 @@ use crate::api_call::PlainApiCall;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use common_model::ids::TraceId;
+use common_model::pasted::PastedId;
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::{
     Column, Predicate, QueryPlan, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField,
     SpanFilter, TextMatch,
 };
-use std::str::FromStr;
 use std::sync::Arc;
 use vtselect_findings::trace::TraceReader;
 use vtselect_runner::http::{JSON_CONTENT_TYPE, ResponseWriter, mark_partial};
@@ -22,16 +22,10 @@ pub(super) type UiRequest = PlainApiCall;
 
 impl UiRequest {
     /// Returns the distinct ids of a repeatable parameter. There must be at least one, and at most `max_count`.
-    pub(super) fn ids<I: FromStr<Err: std::fmt::Display> + PartialEq>(
-        &self,
-        name: &str,
-        max_count: usize,
-    ) -> Result<Vec<I>, UiApiError> {
+    pub(super) fn ids<I: PastedId + PartialEq>(&self, name: &str, max_count: usize) -> Result<Vec<I>, UiApiError> {
         let mut ids = Vec::new();
         for text in self.params.all(name) {
-            let id = text
-                .parse::<I>()
-                .map_err(|error| UiApiError::bad_request(format!("{name}: {error}")))?;
+            let id = I::from_pasted(text).map_err(|error| UiApiError::bad_request(format!("{name}: {error}")))?;
             if !ids.contains(&id) {
                 ids.push(id);
             }

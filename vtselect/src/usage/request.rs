@@ -4,6 +4,7 @@
 use common_base::config::Period;
 use common_model::ids::TenantId;
 use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_plan::query::scalar::TimeRole;
 use common_plan::query::text_filter::TextFilter;
 use common_plan::query::usage::{SpanUsageQuery, UsageQuery};
 use common_plan::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter};
@@ -111,8 +112,8 @@ impl UsageRequest {
             by,
             filter: parse_filter(params)?,
             key: parse_key(params)?,
-            start: parse_time_param(params, "start", now)?,
-            end: parse_time_param(params, "end", now)?,
+            start: parse_time_param(params, "start", TimeRole::Start, now)?,
+            end: parse_time_param(params, "end", TimeRole::End, now)?,
             times: Vec::new(),
             limit: parse_limit(params)?,
         };

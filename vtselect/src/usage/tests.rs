@@ -60,9 +60,9 @@ fn invalid_parameters_are_reported() {
         ("step=1h", "whole days"),
         ("step=0", "whole days"),
         ("by=key&step=1h&start=0", "steps are too many"),
-        ("start=20&end=10", "before end"),
+        ("start=1700000020&end=1700000010", "before end"),
         ("step=1d&start=2200-01-01", "before end"),
-        ("start=1700000000000", "Unix timestamp in seconds"),
+        ("start=20261220", "not a plausible time"),
         ("limit=0", "from 1 to"),
     ] {
         let error = parse(query).unwrap_err().to_string();

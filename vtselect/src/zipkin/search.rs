@@ -3,9 +3,11 @@
 use super::error::ZipkinApiError;
 use crate::tag_match::tag_alternatives;
 use common_model::ids::{TenantId, TraceId};
+use common_model::pasted::PastedId as _;
 use common_model::span::StatusCode;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::graph::PEER_SERVICE_KEYS;
+use common_plan::query::scalar::{TimeArgument, TimeRole};
 use common_plan::query::{
     Column, EventField, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TextMatch, TraceOrder,
 };
@@ -62,24 +64,30 @@ pub(super) fn plan(
     })
 }
 
-/// Parses `endTs` and `lookback`, which are in milliseconds.
+/// Parses `endTs`, and `lookback`, which is in milliseconds.
 pub(super) fn time_range(params: &UrlParams, now: UnixNanos) -> Result<TimeRange, ZipkinApiError> {
-    let end = match parse_u64(params, "endTs")? {
-        Some(millis) => UnixNanos(
-            UnixNanos::from_millis(millis)
-                .0
-                .saturating_add(LAST_NANO_OF_MILLISECOND),
-        ),
+    let lookback = parse_u64(params, "lookback")?;
+    if lookback == Some(0) {
+        return Err(ZipkinApiError::malformed(
+            "lookback",
+            "expected a number of milliseconds above 0",
+        ));
+    }
+    // Only a long lookback reaches the present from the far future.
+    let role = lookback.map_or(TimeRole::Exact, |_| TimeRole::End);
+    let end = match params.get("endTs") {
+        Some(text) => {
+            let time = TimeArgument::parse(text, role).map_err(|error| ZipkinApiError::malformed("endTs", error))?;
+            UnixNanos(time.resolve(now).0.saturating_add(LAST_NANO_OF_MILLISECOND))
+        }
         None => now,
     };
-    let lookback = UnixNanos::from_millis(parse_u64(params, "lookback")?.unwrap_or(DEFAULT_LOOKBACK_MILLIS));
+    let lookback = UnixNanos::from_millis(lookback.unwrap_or(DEFAULT_LOOKBACK_MILLIS));
     Ok(TimeRange::new(UnixNanos(end.0.saturating_sub(lookback.0)), end))
 }
 
 pub(super) fn parse_trace_id(name: &str, text: &str) -> Result<TraceId, ZipkinApiError> {
-    text.trim()
-        .parse()
-        .map_err(|reason| ZipkinApiError::malformed(name, reason))
+    TraceId::from_pasted(text).map_err(|reason| ZipkinApiError::malformed(name, reason))
 }
 
 /// Builds the filter for `minDuration` and `maxDuration`, which are in microseconds.
@@ -119,11 +127,28 @@ fn annotation_filter(condition: &str) -> SpanFilter {
         let index = None;
         alternatives.push(SpanFilter::text_equals(Column::Event { field, index }, key));
     }
-    if key == "error" && matches!(value, None | Some("true")) {
-        let failed = StatusCode::ERROR.0;
-        alternatives.push(SpanFilter::between(SpanField::StatusCode, failed, failed));
-    }
+    alternatives.extend(field_tag_filter(key, value));
     SpanFilter::any(alternatives)
+}
+
+/// Builds the filter for a tag under which [responses](super::span) show a field of a span. Without a value, it matches
+/// the spans that show the tag.
+fn field_tag_filter(key: &str, value: Option<&str>) -> Option<SpanFilter> {
+    let has_status = |code: StatusCode| SpanFilter::between(SpanField::StatusCode, code.0, code.0);
+    let has_text = |field| {
+        let equals = |text: &str| SpanFilter::text_equals(Column::Field(field), text);
+        value.map_or_else(|| !equals(""), equals)
+    };
+    Some(match (key, value) {
+        ("error", None | Some("true")) | ("otel.status_code", Some("ERROR")) => has_status(StatusCode::ERROR),
+        ("error", Some(_)) => has_status(StatusCode::ERROR).and(has_text(SpanField::StatusMessage)),
+        ("otel.status_code", Some("OK")) => has_status(StatusCode::OK),
+        ("otel.status_code", None) => SpanFilter::any([StatusCode::OK, StatusCode::ERROR].map(has_status).into()),
+        ("otel.status_description", _) => has_text(SpanField::StatusMessage),
+        ("otel.scope.name", _) => has_text(SpanField::ScopeName),
+        ("otel.scope.version", _) => has_text(SpanField::ScopeVersion),
+        _ => return None,
+    })
 }
 
 fn parse_u64(params: &UrlParams, name: &str) -> Result<Option<u64>, ZipkinApiError> {

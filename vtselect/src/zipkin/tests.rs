@@ -242,6 +242,44 @@ async fn search_conditions_apply_to_one_span() {
 }
 
 #[tokio::test]
+async fn every_shown_tag_finds_its_span() {
+    let trace: Vec<SpanModel> = serde_json::from_value(get_json(&format!("trace/{}", "01".repeat(16))).await).unwrap();
+    let failed = trace.iter().find(|span| span.name == "op2").unwrap();
+    assert_eq!(failed.tags["otel.status_description"], "boom");
+    for (key, value) in &failed.tags {
+        for term in [key.clone(), format!("{key}%3D{value}")] {
+            let found = search_trace_numbers(&format!("annotationQuery={term}")).await;
+            assert!(found.contains(&1), "{term}");
+        }
+        let other = search_trace_numbers(&format!("annotationQuery={key}%3Dother")).await;
+        assert!(other.is_empty(), "{key}");
+    }
+    assert_eq!(
+        search_trace_numbers("annotationQuery=otel.status_description").await,
+        [1]
+    );
+}
+
+#[tokio::test]
+async fn a_range_is_read_in_any_unit_and_cannot_be_empty() {
+    for path in ["traces", "dependencies"] {
+        let expected = get_json(&format!("{path}?{WINDOW}")).await;
+        for end in [
+            "1767225660",
+            "1.76722566e12",
+            "1767225660000000",
+            "2026-01-01T00:01:00Z",
+        ] {
+            let found = get_json(&format!("{path}?endTs={end}&lookback=60000")).await;
+            assert_eq!(found, expected, "{path} {end}");
+        }
+        for params in ["endTs=0", "lookback=0", "endTs=9999999999999"] {
+            assert_eq!(get(&format!("{path}?{params}")).await.0, 400, "{path} {params}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_trace_is_a_list_of_spans() {
     let id = "01".repeat(16);
     let (status, body) = get(&format!("trace/{id}")).await;

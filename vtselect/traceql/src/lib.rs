@@ -5,6 +5,7 @@ pub mod ast;
 pub mod attribute;
 mod display;
 mod error;
+mod id_literals;
 mod lexer;
 pub mod parse;
 pub mod plan;

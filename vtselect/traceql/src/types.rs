@@ -2,6 +2,8 @@
 
 use super::ast::{FieldExpr, FieldOperator, SpansetScalarExpr, TraceQlAggregate, TraceQlLiteral};
 use super::attribute::{AttributeName, IntrinsicField, TraceQlAttribute};
+use super::id_literals::{literal_alternatives, stored_id};
+use common_model::pasted::PastedIdError;
 use common_model::span::SERVICE_NAME;
 use common_plan::query::derived::{DerivedField, Outcome};
 use common_plan::query::regexp::{RegexpError, to_regex};
@@ -51,6 +53,8 @@ pub(super) enum TraceQlTypeError {
     NotAPattern(String),
     #[error(transparent)]
     InvalidPattern(RegexpError),
+    #[error(transparent)]
+    InvalidId(PastedIdError),
     #[error("`{0}` is never nil")]
     NeverNil(String),
     #[error("expected an outcome, one of {:?}, but found {found}", Outcome::ALL.map(Outcome::name))]
@@ -196,6 +200,8 @@ pub(super) fn check_binary_op(
         check_outcome(left, right)?;
         check_outcome(right, left)?;
     }
+    check_ids(left, operator, right)?;
+    check_ids(right, operator, left)?;
     match operator {
         FieldOperator::Arithmetic(_) => left.check_number().and_then(|()| right.check_number()),
         FieldOperator::RegexMatch | FieldOperator::RegexNotMatch => check_pattern(left, right),
@@ -233,6 +239,24 @@ fn check_outcome(field: &FieldExpr, value: &FieldExpr) -> Result<(), TraceQlType
         });
     }
     Ok(())
+}
+
+/// Rejects a comparison of an id with a string that is not one. It would match no span, or every span if it is negated.
+fn check_ids(field: &FieldExpr, operator: FieldOperator, value: &FieldExpr) -> Result<(), TraceQlTypeError> {
+    let FieldExpr::Value(TraceQlLiteral::Str(text)) = value else {
+        return Ok(());
+    };
+    let check = |text: &str| match stored_id(field, text) {
+        Some(Err(error)) => Err(TraceQlTypeError::InvalidId(error)),
+        _ => Ok(()),
+    };
+    match operator {
+        FieldOperator::Compare(CompareOp::Equal | CompareOp::NotEqual) => check(text),
+        FieldOperator::RegexMatch | FieldOperator::RegexNotMatch => {
+            literal_alternatives(text).into_iter().flatten().try_for_each(check)
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Returns the error for a comparison of incompatible types.

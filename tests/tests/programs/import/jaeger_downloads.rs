@@ -8,7 +8,7 @@ use common_model::ids::TraceId;
 use common_model::otlp::encode::{OtlpJsonStyle, protobuf, resource_spans_json};
 use common_model::span::Span;
 use common_model::time::UnixNanos;
-use common_plan::query::scalar::TimeArgument;
+use common_plan::query::scalar::{TimeArgument, TimeRole};
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -35,7 +35,11 @@ struct JaegerStandIn {
 
 impl JaegerStandIn {
     fn search(&self, params: &HashMap<String, String>) -> Vec<TraceId> {
-        let time = |name: &str| TimeArgument::parse(&params[name]).unwrap().resolve(UnixNanos::now());
+        let time = |name: &str| {
+            TimeArgument::parse(&params[name], TimeRole::Start)
+                .unwrap()
+                .resolve(UnixNanos::now())
+        };
         let window = time("query.start_time_min")..=time("query.start_time_max");
         let limit: usize = params["query.search_depth"].parse().unwrap();
         let service = params["query.service_name"].as_str();

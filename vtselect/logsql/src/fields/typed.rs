@@ -1,5 +1,7 @@
 //! Converts values as users type them to the form in which the intrinsic fields of spans store them.
 
+use common_model::ids::{SpanId, TraceId};
+use common_model::pasted::{PastedId, PastedIdError};
 use common_plan::query::derived::{DerivedField, Outcome};
 use common_plan::query::{Column, EventField, LinkField, SpanField};
 
@@ -18,8 +20,8 @@ const KINDS: [(&str, &str); 6] = [
 
 /// The type of an intrinsic field's values.
 enum FieldValueKind {
-    /// A lower-case hexadecimal id with this many digits.
-    Id(usize),
+    /// A lower-case hexadecimal id, with the function that converts pasted text to it.
+    Id(fn(&str) -> Result<String, PastedIdError>),
     Number,
     Nanoseconds,
     Time,
@@ -40,12 +42,12 @@ impl FieldValueKind {
             | Column::Link {
                 field: LinkField::TraceId,
                 ..
-            } => Self::Id(32),
+            } => Self::Id(stored_id::<TraceId>),
             Column::Field(SpanField::SpanId | SpanField::ParentSpanId)
             | Column::Link {
                 field: LinkField::SpanId,
                 ..
-            } => Self::Id(16),
+            } => Self::Id(stored_id::<SpanId>),
             Column::Field(SpanField::Duration) => Self::Nanoseconds,
             Column::Field(SpanField::Start | SpanField::End)
             | Column::Event {
@@ -71,6 +73,10 @@ impl FieldValueKind {
     }
 }
 
+fn stored_id<I: PastedId>(input: &str) -> Result<String, PastedIdError> {
+    I::from_pasted_in_filter(input).map(|id| id.to_string())
+}
+
 /// True if the values of `field` are numbers.
 pub fn is_numeric(field: &str) -> bool {
     !matches!(FieldValueKind::for_field(field), None | Some(FieldValueKind::Id(_)))
@@ -80,14 +86,7 @@ pub fn is_numeric(field: &str) -> bool {
 /// interpreted.
 pub fn to_stored_value(field: &str, input: &str) -> Option<String> {
     let stored = match FieldValueKind::for_field(field)? {
-        FieldValueKind::Id(digits) => {
-            let id = normalize_hex(input)?;
-            // A 64-bit id is the lower half of a 128-bit id.
-            if id.len() != digits && id.len() != 16 {
-                return None;
-            }
-            format!("{id:0>digits$}")
-        }
+        FieldValueKind::Id(to_stored) => to_stored(input).ok()?,
         // Spans omit the field when its value is 0.
         FieldValueKind::Number | FieldValueKind::Enum { .. } if input == "0" => String::new(),
         FieldValueKind::Number => return None,
@@ -107,7 +106,7 @@ pub fn to_stored_value(field: &str, input: &str) -> Option<String> {
     (stored != input).then_some(stored)
 }
 
-/// For a numeric or enum field, describes the valid values if no span can have `input` as its value.
+/// For a numeric, enum or id field, describes the valid values if no span can have `input` as its value.
 pub fn expected_value_hint(field: &str, input: &str) -> Option<String> {
     if field == DerivedField::Outcome.name() && !input.is_empty() && Outcome::from_name(input).is_none() {
         return Some(format!("one of {}", Outcome::ALL.map(Outcome::name).join(", ")));
@@ -116,11 +115,12 @@ pub fn expected_value_hint(field: &str, input: &str) -> Option<String> {
     if parse_number(input).is_some_and(|number| is_http_status_mixup(field, number)) {
         return Some(SPAN_STATUS_HINT.to_owned());
     }
-    if input.is_empty() || parse_number(input).is_some() || to_stored_value(field, input).is_some() {
+    let is_number = parse_number(input).is_some() && !matches!(kind, FieldValueKind::Id(_));
+    if input.is_empty() || is_number || to_stored_value(field, input).is_some() {
         return None;
     }
     Some(match kind {
-        FieldValueKind::Id(_) => return None,
+        FieldValueKind::Id(to_stored) => to_stored(input).err()?.expected(),
         FieldValueKind::Number => "a number".to_owned(),
         FieldValueKind::Nanoseconds => {
             "a duration, such as 100ms or 1.5s, or a range, such as range[5ms, 10ms]".to_owned()

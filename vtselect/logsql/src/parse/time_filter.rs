@@ -4,6 +4,7 @@ use super::Result;
 use super::cursor::LogsqlCursor;
 use crate::ast::{DayRange, LogsqlFilter, TimeFilter, WeekRange};
 use crate::value::{LogsqlTimeRange, ParsedTime, parse_clock_time, parse_duration, parse_quantity, parse_time};
+use common_plan::query::scalar::{TimeArgument, TimeRole, parse_unix_timestamp};
 
 const WEEKDAY_NAMES: [(&str, &str); 7] = [
     ("sun", "sunday"),
@@ -164,7 +165,17 @@ fn time(c: &mut LogsqlCursor<'_>) -> Result<(ParsedTime, String)> {
     let mark = c.mark();
     let text = date_and_time(c)?;
     match parse_time(&text, c.context.now, c.context.zone_offset) {
-        Some(time) => Ok((time, text)),
+        Some(time) => {
+            // A year covers a period. Any other number is a Unix timestamp.
+            let is_timestamp = time.ns == time.last_ns && parse_unix_timestamp(&text).is_some();
+            if is_timestamp
+                && TimeArgument::parse(&text, TimeRole::End).is_err()
+                && let Err(error) = TimeArgument::parse(&text, TimeRole::Start)
+            {
+                c.record_typo(mark, error.to_string());
+            }
+            Ok((time, text))
+        }
         None => Err(c.error_at(mark, format!("expected a time, found '{text}'"))),
     }
 }

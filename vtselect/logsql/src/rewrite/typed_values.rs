@@ -154,8 +154,8 @@ mod tests {
                 format!("trace_id:{id}"),
             ),
             (
-                "trace_id:in(\" ada7b3c4 d5e6f708 19203a4b 5c6d7e8f\", x)",
-                format!("trace_id:in({id},x)"),
+                "trace_id:in(\" ada7b3c4 d5e6f708 19203a4b 5c6d7e8f\", 0xF)",
+                format!("trace_id:in({id},{:032x})", 15),
             ),
             (
                 "trace_id:=D5E6F70819203A4B",
@@ -188,9 +188,10 @@ mod tests {
                 "start_time_unix_nano:=\"1970-01-01T00:00:01Z\"",
                 "start_time_unix_nano:=1000000000".to_owned(),
             ),
+            ("name:=ERROR kind:=7", "name:=ERROR kind:=7".to_owned()),
             (
-                "name:=ERROR trace_id:=XYZ kind:=7",
-                "name:=ERROR trace_id:=XYZ kind:=7".to_owned(),
+                "span_id:=\"00-ada7b3c4d5e6f70819203a4b5c6d7e8f-d5e6f70819203a4b-01\"",
+                "span_id:=d5e6f70819203a4b".to_owned(),
             ),
             (
                 "kind:~\"server|client\" kind:~\"2|3\" kind:=Serv* kind:i(Client)",
@@ -218,6 +219,9 @@ mod tests {
             ("!kind:http", "server, client"),
             ("duration:5ms-10ms", "range[5ms, 10ms]"),
             ("duration:=quick", "a duration"),
+            ("trace_id:!=xyz", "hexadecimal digits"),
+            ("trace_id:in(1, 12345678)", "a complete id"),
+            ("span_id:ada7b3c4d5e6f70819203a4b5c6d7e8f", "not a trace id"),
             ("flags:=sampled", "a number"),
             ("start_time_unix_nano:=yesterday", "a time"),
             ("status_code:=500", "span_attr:http.response.status_code"),
@@ -236,7 +240,7 @@ mod tests {
             "duration:=1.5",
             "duration:\"\"",
             "name:=http",
-            "trace_id:=x",
+            "parent_span_id:\"\"",
         ] {
             assert!(normalize(right).is_ok(), "{right}");
         }

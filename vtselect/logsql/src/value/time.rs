@@ -3,6 +3,7 @@
 
 use super::{DAY, HOUR, MINUTE, SECOND, parse_digits, parse_duration, parse_float, parse_fraction, parse_zone};
 use common_model::calendar::CalendarDate;
+use common_plan::query::scalar::parse_unix_timestamp;
 
 /// A point in time, with the end of the period that its text denotes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,7 +41,7 @@ pub fn parse_time(s: &str, now: i64, zone_offset: i64) -> Option<ParsedTime> {
     }
     let (local, zone) = split_zone(s)?;
     if local.len() != 4 && !s.contains('-') {
-        return parse_unix(s).map(ParsedTime::exact);
+        return i64::try_from(parse_unix_timestamp(s)?).ok().map(ParsedTime::exact);
     }
     if local.contains('.') && zone.is_none() {
         return None;
@@ -150,35 +151,6 @@ fn parse_clock(s: &str) -> Option<(i64, i64)> {
 
 fn day_start_nanos(date: CalendarDate, zone: i64) -> i128 {
     i128::from(date.days()) * i128::from(DAY) - i128::from(zone)
-}
-
-/// Parses a Unix timestamp. Its integer part determines the unit: seconds below 2^31, then milliseconds, microseconds
-/// and nanoseconds.
-fn parse_unix(s: &str) -> Option<i64> {
-    let (number, exponent) = match s.split_once(['e', 'E']) {
-        Some((number, exponent)) => (number, exponent.parse::<usize>().ok()?),
-        None => (s, 0),
-    };
-    let (int, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let is_well_formed = !int.is_empty() && fraction.is_empty() != number.contains('.');
-    let all_digits = int.bytes().chain(fraction.bytes()).all(|b| b.is_ascii_digit());
-    if !is_well_formed || !all_digits || exponent > 18 {
-        return None;
-    }
-    let shifted_digits = fraction.get(..exponent).unwrap_or(fraction);
-    let zeros = "0".repeat(exponent - shifted_digits.len());
-    let whole: i64 = format!("{int}{shifted_digits}{zeros}").parse().ok()?;
-    // 31 bits of seconds reach the year 2038. A larger number is interpreted in the largest unit that brings it into
-    // that range.
-    let unit = [SECOND, 1_000_000, 1_000]
-        .into_iter()
-        .find(|unit| whole < (SECOND / unit) << 31)
-        .unwrap_or(1);
-    let fraction = fraction.get(shifted_digits.len()..)?;
-    let nanos = parse_fraction(fraction.get(..9).unwrap_or(fraction)).unwrap_or(0);
-    whole
-        .checked_mul(unit)?
-        .checked_add(i64::try_from(i128::from(nanos) * i128::from(unit) / i128::from(SECOND)).ok()?)
 }
 
 #[cfg(test)]

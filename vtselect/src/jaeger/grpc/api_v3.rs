@@ -10,8 +10,9 @@ use super::message::storage::{
 };
 use super::shared::{self, GrpcResponseStream, GrpcResult, JaegerGrpcSearch, search_shape, summaries_shape};
 use crate::jaeger::handlers::JaegerApiCall;
-use crate::jaeger::ids::parse_trace_id;
 use common_macros::boxed_async;
+use common_model::ids::TraceId;
+use common_model::pasted::PastedId as _;
 use common_plan::query::{QueryPlan, QueryShape};
 use tonic::{Request, Response, Status};
 
@@ -31,7 +32,8 @@ impl QueryService for JaegerGrpcService {
     async fn get_trace(&self, request: Request<GetTraceRequest>) -> GrpcResult<GrpcResponseStream<TracesData>> {
         let call = JaegerApiCall::from_grpc(&request, "GetTrace");
         let GetTraceRequest { trace_id, raw_traces } = request.get_ref();
-        let id = parse_trace_id(trace_id).map_err(|reason| Status::invalid_argument(format!("trace_id: {reason}")))?;
+        let id =
+            TraceId::from_pasted(trace_id).map_err(|reason| Status::invalid_argument(format!("trace_id: {reason}")))?;
         let traces = shared::fetch_trace(&self.0, &call, id, *raw_traces).await?;
         Ok(Response::new(shared::stream_otlp(traces)?))
     }

@@ -101,7 +101,8 @@ pub(super) fn summaries_shape(limit: usize) -> QueryShape {
 /// Returns the half-open range `[start, end)`. A missing bound is unlimited.
 fn time_range(start: Option<Time>, end: Option<Time>) -> Result<TimeRange, Status> {
     let start = start.map_or(TimeRange::ALL.start, |time| time.to_nanos());
-    let end = end.map_or(TimeRange::ALL.end, |time| {
+    // Go clients send the zero value of `time.Time`, which is in the year 1, for a time that is not set.
+    let end = end.filter(|time| time.seconds > 0).map_or(TimeRange::ALL.end, |time| {
         UnixNanos(time.to_nanos().0.saturating_sub(1))
     });
     if start <= end {

@@ -4,10 +4,11 @@ use super::JaegerApiCall;
 use crate::archive::{ArchiveApiError, ArchiveCaller};
 use crate::jaeger::JaegerApi;
 use crate::jaeger::envelope::JaegerApiError;
-use crate::jaeger::ids::parse_trace_id;
 use axum::extract::{Path, State};
 use axum::http::request::Parts;
 use axum::response::Response;
+use common_model::ids::TraceId;
+use common_model::pasted::PastedId as _;
 use std::sync::Arc;
 
 /// Jaeger's response. Unlike in its other responses, `errors` is an empty list instead of `null`.
@@ -19,7 +20,8 @@ pub(crate) async fn archive(
     call: JaegerApiCall,
     parts: Parts,
 ) -> Result<Response, JaegerApiError> {
-    let id = parse_trace_id(&id).map_err(|e| JaegerApiError::bad_request(format!("cannot parse traceID: {e}")))?;
+    let id =
+        TraceId::from_pasted(&id).map_err(|e| JaegerApiError::bad_request(format!("cannot parse traceID: {e}")))?;
     if api.archiver.archive().is_none() {
         return Err(JaegerApiError::internal("archive storage is not configured"));
     }

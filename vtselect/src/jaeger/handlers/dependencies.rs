@@ -9,6 +9,7 @@ use axum::extract::State;
 use axum::response::Response;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::graph::{CallFunction, CallGroup, ConnectionType, ServiceGraphQuery};
+use common_plan::query::scalar::TimeRole;
 use common_plan::query::states::State as AggregateState;
 use common_plan::query::{AggregateGroups, QueryPlan, QueryShape, SpanFilter};
 use std::collections::BTreeMap;
@@ -24,9 +25,17 @@ pub(crate) async fn dependencies(
     State(api): State<Arc<JaegerApi>>,
     call: JaegerApiCall,
 ) -> Result<Response, JaegerApiError> {
-    let end =
-        params::timestamp(&call.params, "endTs", "milliseconds")?.map_or_else(UnixNanos::now, UnixNanos::from_millis);
-    let lookback = params::unsigned(&call.params, "lookback")?.unwrap_or(DEFAULT_LOOKBACK_MILLIS);
+    let lookback = params::unsigned(&call.params, "lookback")?;
+    if lookback == Some(0) {
+        return Err(JaegerApiError::bad_request(
+            "unable to parse param 'lookback': expected a number of milliseconds above 0",
+        ));
+    }
+    // Only a long lookback reaches the present from the far future.
+    let role = lookback.map_or(TimeRole::Exact, |_| TimeRole::End);
+    let now = UnixNanos::now();
+    let end = params::time(&call.params, "endTs", role, now)?.unwrap_or(now);
+    let lookback = lookback.unwrap_or(DEFAULT_LOOKBACK_MILLIS);
     let start = UnixNanos(end.0.saturating_sub(UnixNanos::from_millis(lookback).0));
     let (edges, partial) = find_dependencies(&api, &call, TimeRange::new(start, end)).await?;
     let service = call.params.get("service");

@@ -12,6 +12,7 @@ use axum::response::Response;
 use common_model::span::{SpanKind, StatusCode};
 use common_model::time::UnixNanos;
 use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::scalar::TimeRole;
 use common_plan::query::scalar::format_rfc3339;
 use common_plan::query::states::StateList;
 use common_plan::query::{
@@ -273,8 +274,8 @@ fn span_kind_filter(call: &JaegerApiCall) -> Result<SpanFilter, JaegerApiError> 
 
 /// Parses the time windows of the chart. All time parameters are in milliseconds.
 fn parse_windows(call: &JaegerApiCall) -> Result<SlidingWindows, JaegerApiError> {
-    let end =
-        params::timestamp(&call.params, "endTs", "milliseconds")?.map_or_else(UnixNanos::now, UnixNanos::from_millis);
+    let now = UnixNanos::now();
+    let end = params::time(&call.params, "endTs", TimeRole::Exact, now)?.unwrap_or(now);
     let length = |name: &str, default: u64| -> Result<u64, JaegerApiError> {
         let millis = params::unsigned(&call.params, name)?.filter(|millis| *millis > 0);
         Ok(UnixNanos::from_millis(millis.unwrap_or(default)).0)

@@ -5,16 +5,17 @@ use super::request::JaegerApiCall;
 use crate::jaeger::JaegerApi;
 use crate::jaeger::adjust;
 use crate::jaeger::envelope::{ENVELOPE_START, JaegerApiError, MissingTrace, write_envelope_end};
-use crate::jaeger::ids::parse_trace_id;
 use crate::jaeger::params;
 use crate::jaeger::search::{self, JaegerSearchTarget};
 use axum::extract::{Path, State};
 use axum::response::Response;
 use common_model::ids::TraceId;
+use common_model::pasted::PastedId as _;
 use common_model::span::Trace;
 use common_model::time::UnixNanos;
 use common_plan::contract::QueryCaveats;
 use common_plan::query::QueryPlan;
+use common_plan::query::scalar::TimeRole;
 use std::collections::HashSet;
 use std::sync::Arc;
 use vtselect_runner::http::{JSON_CONTENT_TYPE, mark_partial};
@@ -47,9 +48,14 @@ pub(crate) async fn trace(
     Path(id): Path<String>,
     call: JaegerApiCall,
 ) -> Result<Response, JaegerApiError> {
-    let id = parse_trace_id(&id).map_err(|e| JaegerApiError::bad_request(format!("cannot parse traceID: {e}")))?;
-    params::integer(&call.params, "start")?;
-    params::integer(&call.params, "end")?;
+    let id =
+        TraceId::from_pasted(&id).map_err(|e| JaegerApiError::bad_request(format!("cannot parse traceID: {e}")))?;
+    for name in ["start", "end"] {
+        // Any number is a valid hint.
+        if params::integer(&call.params, name).is_err() {
+            params::time(&call.params, name, TimeRole::Start, UnixNanos::now())?;
+        }
+    }
     let options = TraceEncodingOptions::new(&api, params::boolean(&call.params, "raw")?);
     let found = fetch_traces(&api, &call, QueryPlan::traces_by_id(call.tenant()?, vec![id]), options).await?;
     if found.traces.is_empty() {

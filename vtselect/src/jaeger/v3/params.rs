@@ -8,7 +8,7 @@ use crate::jaeger::params::string_map;
 use crate::jaeger::search::{DEFAULT_LIMIT, JaegerSearchConditions};
 use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::query::scalar::parse_rfc3339_url_param;
+use common_plan::query::scalar::{TimeArgument, TimeRole};
 use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
 use serde::Deserialize;
 use std::fmt::Display;
@@ -86,8 +86,9 @@ pub(super) fn search(params: &UrlParams, max_traces: usize) -> Result<JaegerV3Se
 /// Parses the parameters of a lookup by trace id and returns `rawTraces`. The time range is only a hint, which is
 /// validated but not used.
 pub(super) fn trace_lookup_is_raw(params: &UrlParams) -> Result<bool, JaegerApiError> {
-    parse_param(params, START, parse_time)?;
-    parse_param(params, END, parse_time)?;
+    for names in [START, END] {
+        parse_param(params, names, |text| TimeArgument::parse(text, TimeRole::Start))?;
+    }
     Ok(parse_param(params, &["rawTraces", "raw_traces"], parse_bool)?.unwrap_or_default())
 }
 
@@ -128,10 +129,13 @@ fn parse_range(
     end_names: ParamAliases,
 ) -> Result<TimeRange, JaegerApiError> {
     let [start_name, end_name] = [start_names, end_names].map(|names| names.first().copied().unwrap_or_default());
-    let bound =
-        |names, name| parse_param(params, names, parse_time)?.ok_or_else(|| malformed(name, "a time is required"));
-    let start = bound(start_names, start_name)?;
-    let end = bound(end_names, end_name)?;
+    let now = UnixNanos::now();
+    let bound = |names, name, role| {
+        let time = parse_param(params, names, |text| TimeArgument::parse(text, role))?;
+        time.ok_or_else(|| malformed(name, "a time is required"))
+    };
+    let start = bound(start_names, start_name, TimeRole::Start)?.resolve(now);
+    let end = bound(end_names, end_name, TimeRole::End)?.resolve(now);
     if start >= end {
         return Err(malformed(end_name, format_args!("it is not after {start_name}")));
     }
@@ -145,17 +149,6 @@ enum ParamValueError {
     Unexpected(&'static str, String),
     #[error("{limit} exceeds --search.maxTraces={max_traces}")]
     TooManyTraces { limit: usize, max_traces: usize },
-}
-
-/// Parses an RFC 3339 time. Grafana does not encode the `+` of an offset, so it arrives as a space.
-fn parse_time(text: &str) -> Result<UnixNanos, ParamValueError> {
-    match parse_rfc3339_url_param(text) {
-        Some(nanos) => Ok(UnixNanos(u64::try_from(nanos).unwrap_or(0))),
-        None => Err(ParamValueError::Unexpected(
-            "a time such as 2026-01-31T12:00:00Z",
-            excerpt(text),
-        )),
-    }
 }
 
 /// Parses a limit. 0 selects the default.
@@ -241,11 +234,11 @@ mod tests {
     fn invalid_parameters_are_rejected_under_the_name_used() {
         for (query, message) in [
             (
-                "query.startTimeMin=now",
+                "query.startTimeMin=soon",
                 "malformed parameter query.startTimeMin: expected a time",
             ),
             (
-                "query.start_time_min=1",
+                "query.start_time_min=x",
                 "malformed parameter query.start_time_min: expected a time",
             ),
             ("", "malformed parameter query.startTimeMin: a time is required"),

@@ -185,7 +185,7 @@ async fn empty_result_is_an_error_for_traces_only() {
     }
     for (path, parameter) in [
         ("/api/v3/traces/xyz", "trace_id"),
-        ("/api/v3/traces/1?startTime=1", "startTime"),
+        ("/api/v3/traces/1?startTime=soon", "startTime"),
         ("/api/v3/traces", "query.startTimeMin"),
         ("/api/v3/trace-summaries", "query.startTimeMin"),
         ("/api/v3/dependencies", "startTime"),

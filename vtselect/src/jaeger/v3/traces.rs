@@ -5,9 +5,10 @@ use super::response::JaegerV3Error;
 use crate::jaeger::JaegerApi;
 use crate::jaeger::envelope::JaegerApiError;
 use crate::jaeger::handlers::{FoundTraces, JaegerApiCall, TraceEncodingOptions, TraceListFrame, fetch_traces};
-use crate::jaeger::ids::parse_trace_id;
 use axum::extract::{Path, State};
 use axum::response::Response;
+use common_model::ids::TraceId;
+use common_model::pasted::PastedId as _;
 use common_plan::query::{QueryPlan, QueryShape, TraceOrder};
 use std::sync::Arc;
 
@@ -37,7 +38,7 @@ pub(super) async fn trace(
     Path(id): Path<String>,
     call: JaegerApiCall,
 ) -> Result<Response, JaegerV3Error> {
-    let id = parse_trace_id(&id).map_err(|reason| params::malformed("trace_id", reason))?;
+    let id = TraceId::from_pasted(&id).map_err(|reason| params::malformed("trace_id", reason))?;
     let options = TraceEncodingOptions::otlp(&api, params::trace_lookup_is_raw(&call.params)?);
     let plan = QueryPlan::traces_by_id(call.tenant()?, vec![id]);
     respond(fetch_traces(&api, &call, plan, options).await?, call.pretty()).await

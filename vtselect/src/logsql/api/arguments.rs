@@ -5,7 +5,9 @@ use axum::extract::Request;
 use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use common_model::ids::TenantId;
+use common_model::pasted::trim_pasted;
 use common_model::time::UnixNanos;
+use common_plan::query::scalar::{TimeArgument, TimeError, TimeRole};
 use common_server::http::victoriatraces::{RouteGroup, check_options};
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::tenant_from_headers;
@@ -298,22 +300,25 @@ impl LogsqlArgs {
         ))
     }
 
-    /// Parses an argument as a timestamp in Unix nanoseconds.
-    pub(super) fn get_time(&self, name: &str) -> Result<Option<i64>, LogsqlApiError> {
-        let Some(text) = self.get(name) else { return Ok(None) };
-        let parse = |text: &str| parse_time(text.trim(), self.now, self.zone_offset);
-        let mut time = parse(text);
-        if time.is_none() && text.contains('T') {
-            // An unescaped `+` in a time zone offset is decoded from the URL as a space.
-            time = parse(&text.replace(' ', "+"));
+    /// Parses an argument as a timestamp in Unix nanoseconds. Besides the forms of all APIs, it accepts those of a
+    /// `_time` filter, and as there, a time without a zone is local.
+    fn get_time(&self, name: &str, role: TimeRole) -> Result<Option<i64>, LogsqlApiError> {
+        let Some(text) = self.get(name).map(trim_pasted) else {
+            return Ok(None);
+        };
+        let parse = |text: &str| parse_time(text, self.now, self.zone_offset).map(|time| time.ns);
+        // A filter needs a zone after a fraction of a second.
+        let as_in_filter = parse(text).or_else(|| parse(&format!("{text}Z"))?.checked_sub(self.zone_offset));
+        // In a filter, `2026` is a year, and `-60` is a minute ago.
+        let is_timestamp = text.len() != 4 && !text.starts_with('-');
+        match (TimeArgument::parse(text, role), as_in_filter) {
+            (Err(error @ TimeError::Implausible { .. }), _) if is_timestamp => Err(error),
+            (Ok(TimeArgument::Timestamp(time)), _) if text.parse::<f64>().is_ok() => Ok(time.0.cast_signed()),
+            (_, Some(nanos)) => Ok(nanos),
+            (time, None) => time.map(|time| time.resolve(UnixNanos(self.now.cast_unsigned())).0.cast_signed()),
         }
-        match time {
-            Some(time) => Ok(Some(time.ns)),
-            None => Err(LogsqlApiError::bad_request(format!(
-                "cannot parse time {name:?}={text:?}: expected a value such as 2026-12-20T15:48:00Z, 2026-12-20 or 5m, or a Unix \
-                 timestamp in seconds"
-            ))),
-        }
+        .map(Some)
+        .map_err(|error| LogsqlApiError::bad_request(format!("cannot parse time {name:?}={text:?}: {error}")))
     }
 
     fn timeout(&self) -> Result<Option<Duration>, LogsqlApiError> {
@@ -353,8 +358,8 @@ impl LogsqlArgs {
 
     /// Like [`Self::into_query`], but does not add the request's time range to the query.
     pub(super) fn into_query_without_range(self) -> Result<LogsqlRequest, LogsqlApiError> {
-        let start = self.get_time("start")?;
-        let end = self.get_time("end")?;
+        let start = self.get_time("start", TimeRole::Start)?;
+        let end = self.get_time("end", TimeRole::End)?;
         if let (Some(from), Some(to)) = (start, end)
             && to < from
         {
@@ -364,7 +369,7 @@ impl LogsqlArgs {
                 "end={to} is before start={from}: the time range is empty"
             )));
         }
-        let eval_time = self.get_time("time")?.or(end).unwrap_or(self.now);
+        let eval_time = self.get_time("time", TimeRole::Start)?.or(end).unwrap_or(self.now);
         let context = ParseContext {
             now: eval_time.saturating_sub(1),
             zone_offset: self.zone_offset,

@@ -5,6 +5,7 @@ use crate::notifier::config::{AlertSettings, MIN_INTERVAL, NotifierConfig};
 use crate::notifier::schedule::{latest_boundary, round_down};
 use common_base::config::Period;
 use common_model::time::UnixNanos;
+use common_plan::query::scalar::TimeRole;
 use std::time::Duration;
 use vtselect_runner::http::UrlParams;
 use vtselect_runner::query::{ParamError, parse_time_param};
@@ -48,8 +49,8 @@ impl PreviewRequest {
             return Err(PreviewApiError::bad_request("interval must be between 1s and 1h"));
         }
 
-        let end = parse_time_param(params, "end", now)?.unwrap_or(now);
-        let start = parse_time_param(params, "start", now)?
+        let end = parse_time_param(params, "end", TimeRole::End, now)?.unwrap_or(now);
+        let start = parse_time_param(params, "start", TimeRole::Start, now)?
             .ok_or_else(|| ParamError::invalid("start", "is required, such as start=now-1d"))?;
         let first_step = round_down(start, interval).saturating_add(interval);
         // The future has no spans, which would look like an outage.

@@ -18,17 +18,17 @@ use crate::prometheus::session::PromqlSession;
 use crate::prometheus::warnings::check_match_param;
 use axum::extract::{Path, State};
 use axum::response::Response;
-use common_model::time::UnixNanos;
 use common_plan::contract::QueryCaveats;
 use promql_parser::parser::Expr;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 use vtselect_runner::http::{ResponseRenderer, json, track_caveats};
 use vtselect_runner::query::ResultKind;
 use vtselect_runner::query::windows::SlidingWindows;
 
 /// Length of the time range if a request has no `start`: one hour.
-const DEFAULT_RANGE_NANOS: u64 = 3_600_000_000_000;
+const DEFAULT_RANGE: Duration = Duration::from_secs(3_600);
 
 /// Resolves the `match[]` parameters to metrics and their matchers. Also returns their caveats.
 fn parse_match_params(request: &PromApiRequest) -> Result<(Vec<MatchedMetric>, QueryCaveats), PromApiError> {
@@ -49,11 +49,8 @@ fn parse_match_params(request: &PromApiRequest) -> Result<(Vec<MatchedMetric>, Q
 
 /// Returns the time range of a request as a single window.
 fn request_window(request: &PromApiRequest) -> Result<SlidingWindows, PromApiError> {
-    let end = request.time("end")?.unwrap_or_else(UnixNanos::now);
-    let start = request
-        .time("start")?
-        .unwrap_or(UnixNanos(end.0.saturating_sub(DEFAULT_RANGE_NANOS)));
-    Ok(SlidingWindows::single(end, end.0.saturating_sub(start.0)))
+    let range = request.range(DEFAULT_RANGE)?;
+    Ok(SlidingWindows::single(range.end, range.end.0 - range.start.0))
 }
 
 fn latest_selection((metric, matchers): MatchedMetric, labels: KeptLabels, windows: SlidingWindows) -> MetricSelection {

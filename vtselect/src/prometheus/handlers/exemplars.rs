@@ -13,7 +13,7 @@ use crate::prometheus::session::PromqlSession;
 use crate::prometheus::warnings::check_query;
 use axum::extract::State;
 use axum::response::Response;
-use common_model::time::UnixNanos;
+use common_model::time::TimeRange;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,9 +28,8 @@ pub(in crate::prometheus) async fn exemplars(
     State(api): State<Arc<PrometheusApi>>,
     request: PromApiRequest,
 ) -> Result<Response, PromApiError> {
-    let end = request.time("end")?.unwrap_or_else(UnixNanos::now);
     let hour = Duration::from_secs(3_600);
-    let start = request.time("start")?.unwrap_or(end.saturating_sub(hour));
+    let TimeRange { start, end } = request.range(hour)?;
     let steps = EvalSteps {
         first: end,
         step: 1,

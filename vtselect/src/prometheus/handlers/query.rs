@@ -32,7 +32,7 @@ pub(in crate::prometheus) async fn query(
     request: PromApiRequest,
 ) -> Result<Response, PromApiError> {
     let steps = EvalSteps {
-        first: request.time("time")?.unwrap_or_else(UnixNanos::now),
+        first: request.eval_time()?,
         step: 1,
         count: 1,
         lookback: parse_lookback(&request)?,
@@ -62,18 +62,15 @@ fn parse_lookback(request: &PromApiRequest) -> Result<Duration, PromApiError> {
 
 /// Returns the steps of a range query, and its end.
 fn parse_steps(request: &PromApiRequest) -> Result<(EvalSteps, UnixNanos), PromApiError> {
-    let time = |name: &str| {
-        let missing = || PromApiError::bad_request(format!("the parameter {name} is missing"));
-        request.time(name)?.ok_or_else(missing)
-    };
-    let first = time("start")?;
-    let end = time("end")?;
+    request.required("start")?;
+    request.required("end")?;
+    let range = request.range(Duration::ZERO)?;
+    let first = range.start;
+    let end = range.end;
     let missing = || PromApiError::bad_request("the parameter step is missing");
     let step = request.duration("step")?.ok_or_else(missing)?;
     let step = u64::try_from(step.as_nanos()).unwrap_or(u64::MAX);
-    let Some(length) = end.0.checked_sub(first.0) else {
-        return Err(PromApiError::bad_request("end is before start"));
-    };
+    let length = end.0 - first.0;
     if length / step > MAX_RANGE_STEPS {
         return Err(PromApiError::bad_request(format!(
             "exceeded maximum resolution of {MAX_RANGE_STEPS} points per timeseries: choose a larger step"

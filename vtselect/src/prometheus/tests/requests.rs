@@ -251,8 +251,8 @@ async fn invalid_and_unsupported_queries_get_clear_errors() {
             "{query}: {response}"
         );
     }
-    for (end, status) in [("11000", 200), ("11001", 400)] {
-        let many = [("query", "1"), ("start", "0"), ("end", end), ("step", "1")];
+    for (end, status) in [("1700011000", 200), ("1700011001", 400)] {
+        let many = [("query", "1"), ("start", "1700000000"), ("end", end), ("step", "1")];
         assert_eq!(
             send_request(&router, "query_range", &many, false).await.0,
             status,

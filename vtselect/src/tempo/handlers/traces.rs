@@ -11,6 +11,7 @@ use axum::response::{IntoResponse as _, Response};
 use common_model::ids::TraceId;
 use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf};
 use common_model::otlp::write::MessageWriter;
+use common_model::pasted::PastedId as _;
 use common_model::span::{Resource, SERVICE_NAME, Span, Trace};
 use common_model::value::Attribute;
 use common_plan::contract::{QueryCaveats, QueryError};
@@ -58,7 +59,7 @@ pub(in crate::tempo) async fn trace(
 
 /// Returns a 404. As in Tempo it has no body, unless the reason is known. Grafana shows the body to the user.
 async fn not_found_response(api: &TempoApi, id: &str) -> Response {
-    if let Ok(id) = id.trim().parse()
+    if let Ok(id) = TraceId::from_pasted(id)
         && let Some(reason) = api.runner.explain_missing_trace(id).await
     {
         return TempoApiError::not_found(format!("trace not found: {reason}")).into_response();
@@ -199,10 +200,7 @@ pub(super) async fn fetch_trace(
     call: &TempoCall,
     id: &str,
 ) -> Result<(Option<Trace>, QueryCaveats), TempoApiError> {
-    let id: TraceId = id
-        .trim()
-        .parse()
-        .map_err(|error| TempoApiError::bad_request(format!("trace id: {error}")))?;
+    let id = TraceId::from_pasted(id).map_err(|error| TempoApiError::bad_request(format!("trace id: {error}")))?;
     let output = call
         .run_plan(api, QueryPlan::traces_by_id(call.tenant, vec![id]))
         .await?;

@@ -2,10 +2,10 @@
 
 use super::{MetricsIntervals, default_step};
 use crate::tempo::error::TempoApiError;
-use crate::tempo::request::{TempoCall, parse_duration_nanos, parse_traceql};
+use crate::tempo::request::{TempoCall, check_time_order, parse_duration_nanos, parse_traceql};
 use common_base::similar_names::closest_match;
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::query::scalar::parse_rfc3339_url_param;
+use common_plan::query::scalar::TimeRole;
 use vtselect_traceql::ast::{MetricsExpr, MetricsFunction, TraceQlBody, TraceQlHint, TraceQlLiteral};
 
 /// Default maximum number of series for a client that displays caveats.
@@ -22,9 +22,6 @@ const DEFAULT_RANGE_NANOS: u64 = 3_600 * NANOS_PER_SECOND;
 /// Default attribute limit of `compare()`. Each attribute has up to 22 series by default, so thousands of attributes
 /// would not fit in memory.
 const DEFAULT_MAX_ATTRIBUTES: usize = 512;
-
-/// A Unix timestamp in seconds has at most this many digits. One in nanoseconds always has more.
-const MAX_SECOND_DIGITS: usize = 10;
 
 /// The kind of a metrics query.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -163,48 +160,15 @@ fn misspelled_hint_warning(hints: &[TraceQlHint]) -> Option<String> {
 
 /// Returns the start and end time in nanoseconds. The default is the last hour.
 fn parse_time_range(call: &TempoCall) -> Result<(u64, u64), TempoApiError> {
-    let end = parse_time(call, "end")?.unwrap_or_else(|| UnixNanos::now().0);
+    let now = UnixNanos::now();
+    let end = call.time("end", TimeRole::End, now)?.unwrap_or(now);
     let since = call.duration("since")?.map(u64::try_from).transpose();
     let since = since.map_err(|_| TempoApiError::bad_request("since: expected a duration above 0"))?;
     let since = since.unwrap_or(DEFAULT_RANGE_NANOS);
-    let start = parse_time(call, "start")?.unwrap_or_else(|| end.saturating_sub(since));
-    if start < end {
-        Ok((start, end))
-    } else {
-        Err(TempoApiError::bad_request(format!(
-            "start must be before end, got start={start} and end={end} in nanoseconds"
-        )))
-    }
-}
-
-/// Parses a time parameter: Unix seconds with an optional fraction, Unix nanoseconds, or RFC 3339. Grafana sends 0 for
-/// an unset time.
-fn parse_time(call: &TempoCall, name: &str) -> Result<Option<u64>, TempoApiError> {
-    let Some(text) = call.params.get(name).map(str::trim) else {
-        return Ok(None);
-    };
-    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let time = match whole.parse::<u64>() {
-        Ok(nanos) if whole.len() > MAX_SECOND_DIGITS => Some(nanos),
-        Ok(seconds) => {
-            fraction_to_nanos(fraction).and_then(|rest| seconds.checked_mul(NANOS_PER_SECOND)?.checked_add(rest))
-        }
-        Err(_) => parse_rfc3339_url_param(text).and_then(|nanos| u64::try_from(nanos).ok()),
-    };
-    // Storage uses signed nanoseconds.
-    let time = time.filter(|time| i64::try_from(*time).is_ok());
-    let expected = "expected a Unix timestamp in seconds or nanoseconds, or a time such as 2026-01-02T15:04:05Z";
-    let time = time.ok_or_else(|| TempoApiError::bad_request(format!("{name}: {expected}, got {text:?}")))?;
-    Ok(Some(time).filter(|time| *time > 0))
-}
-
-/// Converts the fractional digits of a number of seconds to nanoseconds.
-fn fraction_to_nanos(fraction: &str) -> Option<u64> {
-    let digits = fraction.get(..9).unwrap_or(fraction);
-    match digits {
-        "" => Some(0),
-        digits => Some(u64::from(digits.parse::<u32>().ok()?) * 10u64.pow(9 - digits.len() as u32)),
-    }
+    let start = call.time("start", TimeRole::Start, now)?;
+    let start = start.unwrap_or(UnixNanos(end.0.saturating_sub(since)));
+    check_time_order(start, end)?;
+    Ok((start.0, end.0))
 }
 
 /// Parses a duration or a number of seconds into nanoseconds.

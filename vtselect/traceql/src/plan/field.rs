@@ -4,7 +4,9 @@ use super::roots::{nested_set_parent, rewrite_orphan_search, root_test};
 use crate::TraceQlType;
 use crate::ast::{FieldExpr, FieldOperator, TraceQlLiteral};
 use crate::attribute::{AttributeName, AttributeScope, IntrinsicField, TraceQlAttribute};
-use common_model::ids::{SpanId, TraceId};
+use crate::id_literals::{literal_alternatives, stored_id};
+use common_model::ids::SpanId;
+use common_model::pasted::PastedId as _;
 use common_model::value::AttrValue;
 use common_plan::query::eval::ColumnValue;
 use common_plan::query::regexp::{RegexpError, to_regex};
@@ -81,7 +83,7 @@ fn is_nil(side: &FieldExpr, other: &FieldExpr) -> bool {
         (FieldExpr::Value(TraceQlLiteral::Nil), _) => true,
         (FieldExpr::Value(TraceQlLiteral::Str(text)), FieldExpr::Attribute(other)) => {
             matches!(other.name, AttributeName::Intrinsic(IntrinsicField::ParentId, _))
-                && text.parse().is_ok_and(|id: SpanId| id.is_zero())
+                && SpanId::from_pasted(text).is_ok_and(|id| id.is_zero())
         }
         _ => false,
     }
@@ -95,20 +97,9 @@ fn compile_operand(field: &FieldExpr, other: &FieldExpr) -> SpanExpr {
     }
 }
 
-/// If `field` is an id field, pads the id in `text` to its full length, so that leading zeros do not matter.
+/// If `field` is an id field, converts the id in `text` to its stored form.
 fn normalize_id(text: &Arc<str>, field: &FieldExpr) -> Arc<str> {
-    let FieldExpr::Attribute(attribute) = field else {
-        return text.clone();
-    };
-    let id = match attribute.name {
-        AttributeName::Intrinsic(IntrinsicField::TraceId | IntrinsicField::LinkTraceId, _) => {
-            text.parse().map(|id: TraceId| id.to_string()).ok()
-        }
-        AttributeName::Intrinsic(IntrinsicField::SpanId | IntrinsicField::ParentId | IntrinsicField::LinkSpanId, _) => {
-            text.parse().map(|id: SpanId| id.to_string()).ok()
-        }
-        _ => None,
-    };
+    let id = stored_id(field, text).and_then(Result::ok);
     id.map_or_else(|| text.clone(), Arc::from)
 }
 
@@ -125,16 +116,12 @@ fn compile_regex_match(field: &FieldExpr, pattern: &FieldExpr, predicate: fn(Tex
     SpanFilter::value(compile_value(field), predicate(pattern))
 }
 
-/// Regex metacharacters, except `|`.
-const REGEX_METACHARACTERS: &str = r"\.+*?()[]{}^$";
-
 /// Compiles a regex that must match the whole string. An alternation of literals, as Grafana generates, becomes a set
 /// lookup.
 fn compile_pattern(pattern: &str) -> Result<TextMatch, RegexpError> {
-    Ok(if pattern.contains(|c| REGEX_METACHARACTERS.contains(c)) {
-        TextMatch::Regex(format!("^(?s:{})$", to_regex(pattern)?).into())
-    } else {
-        TextMatch::In(pattern.split('|').map(Arc::from).collect())
+    Ok(match literal_alternatives(pattern) {
+        Some(texts) => TextMatch::In(texts.map(Arc::from).collect()),
+        None => TextMatch::Regex(format!("^(?s:{})$", to_regex(pattern)?).into()),
     })
 }
 
