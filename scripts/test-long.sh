@@ -9,6 +9,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # NAME FILTERSET, in the syntax of nextest. A test belongs to the first line that matches it.
 rust_parts=(
   'crates                not package(tests)'
+  'histories             test(/^histories::/)'
   'answers               binary(answers)'
   'upgrade               test(/^rolling_upgrade::/)'
   'cluster-long          binary(cluster) and test(/::long::/)'

@@ -196,7 +196,7 @@ suite_crates() {
 rust_tests() {
   if [ -n "${TEST_LONG:-}" ]; then
     VT_SIM_SEEDS=${VT_SIM_SEEDS:-24} VT_CRASH_ROUNDS=${VT_CRASH_ROUNDS:-60} DIFFERENTIAL_ROUNDS=${DIFFERENTIAL_ROUNDS:-8} \
-      step 'Rust tests' run_tests long --filterset="${TEST_FILTERSET:-all()}"
+      VT_HISTORY_SEEDS=${VT_HISTORY_SEEDS:-200} step 'Rust tests' run_tests long --filterset="${TEST_FILTERSET:-all()}"
   else
     step 'Rust tests' run_tests default
   fi

@@ -8,6 +8,7 @@ mod contract_memory;
 mod contract_remote;
 mod contract_tiering;
 mod federation;
+mod histories;
 mod jaeger_conformance;
 mod jaeger_round_trip;
 mod languages;

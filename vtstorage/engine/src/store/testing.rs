@@ -298,8 +298,7 @@ pub(crate) fn restore_adjacency(engine: &Engine) {
 }
 
 /// Joins all blocks now.
-#[cfg(test)]
-pub(crate) fn join_all_blocks(engine: &Engine) {
+pub fn join_all_blocks(engine: &Engine) {
     let builder = &engine.inner.adjacency_builder;
     while builder.pending_blocks() > 0 {
         builder.run_round();
