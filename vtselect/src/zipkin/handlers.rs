@@ -8,6 +8,7 @@ use super::span;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use common_model::ids::TraceId;
+use common_model::span::parents::reparent_early_children;
 use common_model::time::UnixNanos;
 use common_plan::query::graph::{CallFunction, CallGroup, ConnectionType, ServiceGraphQuery, UNKNOWN_CALLER};
 use common_plan::query::states::State as AggregateState;
@@ -182,6 +183,9 @@ async fn respond_with_traces(
     span::add_truncation_warnings(&mut found, session.caveats());
     session.caveats().mark_partial_if_truncated();
     let write = move |out: &mut ResponseWriter| {
+        for found in &mut found {
+            reparent_early_children(&mut found.trace.spans);
+        }
         out.hold(spans_bytes(found.iter().flat_map(|found| &found.trace.spans)))?;
         let write_trace = |out: &mut ResponseWriter, found: &RankedTrace| {
             span::write_trace(out, &found.trace.spans, missing_data_cause.as_deref())

@@ -5,8 +5,8 @@ use crate::attribute::{AttributeName, IntrinsicField};
 use common_model::ids::{SpanId, TraceId};
 use common_model::pasted::{PastedId as _, PastedIdError};
 
-/// Returns the id in `text` in the form in which `field` stores it. Returns `None` if `field` is not an id, or if `text`
-/// is empty, which stands for no id.
+/// Returns the id in `text` in the form in which `field` stores it. Returns `None` if `field` is not an id, or if
+/// `text` is empty, which stands for no id.
 pub(crate) fn stored_id(field: &FieldExpr, text: &str) -> Option<Result<String, PastedIdError>> {
     let FieldExpr::Attribute(attribute) = field else {
         return None;

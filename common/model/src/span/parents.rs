@@ -4,6 +4,9 @@
 //! - A parent id refers to the first span that has it.
 //! - Zipkin clients pass their span id to the server, whose span then has the same id, and the same parent or none. A
 //!   Collector forwards both spans unchanged. Such a server span is the child of the client span, and gets the children.
+//! - vt's own Zipkin receiver gives such a server span a [new id](SpanId::unshared), but its children may arrive in an
+//!   earlier request and keep the old one. In a tree, the server span gets these children too. The service graph finds
+//!   the same call either way.
 //! - Where a tree is needed, the first span of a cycle becomes a root.
 
 use super::{Span, SpanKind};
@@ -73,7 +76,7 @@ impl From<&Span> for SpanLineage {
 /// Returns the parent of each span, without cycles.
 pub fn resolve_tree(spans: impl IntoIterator<Item = SpanLineage>) -> Vec<ParentRef> {
     let mut resolver = ParentResolver::default();
-    resolver.resolve(spans);
+    resolver.resolve_with_early_children(spans);
     break_cycles(&mut resolver.parents);
     resolver.parents
 }
@@ -123,6 +126,46 @@ impl ParentResolver {
         }
         &self.parents
     }
+
+    /// Like [`Self::resolve`], but a server span that got a new id also gets the children that name its old one.
+    pub fn resolve_with_early_children(&mut self, spans: impl IntoIterator<Item = SpanLineage>) -> &[ParentRef] {
+        self.resolve(spans);
+        let ids = self.ids.iter().copied().zip(self.parent_ids.iter().copied());
+        for (child, server) in early_children(ids) {
+            if let Some(parent) = self.parents.get_mut(child) {
+                *parent = ParentRef::At(server);
+            }
+        }
+        &self.parents
+    }
+}
+
+/// Applies the rule for early children to the parent ids of a trace, for clients that build the tree themselves.
+pub fn reparent_early_children(spans: &mut [Span]) {
+    for (child, _) in early_children(spans.iter().map(|span| (span.span_id, span.parent_span_id))) {
+        if let Some(child) = spans.get_mut(child) {
+            child.parent_span_id = child.parent_span_id.map(SpanId::unshared);
+        }
+    }
+}
+
+/// Takes the id and parent id of each span. Returns the index of each span whose parent id is the old id of a server
+/// span, with the index of that server span.
+fn early_children(spans: impl Iterator<Item = (SpanId, Option<SpanId>)> + Clone) -> Vec<(usize, u32)> {
+    let mut servers_by_old_id = HashMap::new();
+    for (index, (id, parent)) in (0..).zip(spans.clone()) {
+        if parent == Some(id.unshared()) && parent != Some(id) {
+            servers_by_old_id.entry(id.unshared()).or_insert(index);
+        }
+    }
+    if servers_by_old_id.is_empty() {
+        return Vec::new();
+    }
+    let children = spans.enumerate().filter_map(|(index, (id, parent))| {
+        let parent = parent.filter(|parent| *parent != id && *parent != id.unshared())?;
+        Some((index, *servers_by_old_id.get(&parent)?))
+    });
+    children.collect()
 }
 
 /// Applies the rule for shared ids to parents that were resolved by id alone, such as those that a block stores. All
@@ -240,6 +283,23 @@ mod tests {
             &[(2, 1, SERVER), (2, 1, CLIENT), (3, 2, INTERNAL)],
             &[At(1), Missing, At(0)],
         );
+    }
+
+    #[test]
+    fn a_server_with_a_new_id_gets_the_children_that_arrived_before_it() {
+        let spans = [(2, 0, CLIENT), (3, 2, INTERNAL), (!2, 2, SERVER), (4, !2, INTERNAL)];
+        assert_parents(&spans, &[ROOT, At(2), At(0), At(2)]);
+        // The client span is not stored.
+        assert_parents(&spans[1..], &[At(1), Missing, At(1)]);
+
+        let mut spans = spans.map(|(id, parent, _)| Span {
+            span_id: SpanId([id; 8]),
+            parent_span_id: (parent != 0).then_some(SpanId([parent; 8])),
+            ..Span::default()
+        });
+        reparent_early_children(&mut spans);
+        let parents = spans.map(|span| span.parent_span_id.map(|id| id.0[0]));
+        assert_eq!(parents, [None, Some(!2), Some(2), Some(!2)]);
     }
 
     #[test]

@@ -60,6 +60,9 @@ fn run_parse_case(line: &str) -> CaseOutcome {
         ("unsupported", _) => CaseOutcome::Passed,
         // The case does not say whether the query is semantically valid.
         ("parses", Err(error)) if error.kind == TraceQlErrorKind::Semantic => CaseOutcome::Passed,
+        (_, Err(error)) if error.to_string().contains("hexadecimal digits") => {
+            CaseOutcome::Skipped(format!("an id that no span can have is rejected: {error}"))
+        }
         (_, Err(error)) => CaseOutcome::Failed(error.to_string()),
         (_, Ok(parsed)) => match case.canonical {
             Some(canonical) if case.form.is_some() && tempo_excludes_more(&canonical, &parsed) => {

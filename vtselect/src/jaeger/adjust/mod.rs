@@ -18,6 +18,7 @@ mod tests;
 use super::render::WARNINGS;
 pub(crate) use cycles::remove as remove_cycles;
 
+use common_model::span::parents::reparent_early_children;
 use common_model::span::{Span, Trace};
 use common_model::value::{AttrValue, Attribute};
 use common_plan::contract::QueryCaveats;
@@ -30,6 +31,7 @@ pub(crate) fn apply_all(spans: &mut [Span], max_skew: Duration) {
     for span in &mut *spans {
         span.end.0 = span.start.0.saturating_add(span.duration_nanos());
     }
+    reparent_early_children(spans);
     shared_ids::make_unique(spans);
     attributes::sort(spans);
     let has_tree = clock_skew::correct(spans, max_skew);

@@ -20,7 +20,7 @@ use vtselect_runner::query::ResultKind;
 /// One day.
 const DEFAULT_LOOKBACK_MILLIS: u64 = 86_400_000;
 
-/// `endTs` and `lookback` are in milliseconds. If `service` is given, only the edges to and from it are returned.
+/// `lookback` is in milliseconds. If `service` is given, only the edges to and from it are returned.
 pub(crate) async fn dependencies(
     State(api): State<Arc<JaegerApi>>,
     call: JaegerApiCall,

@@ -12,8 +12,7 @@ use axum::response::Response;
 use common_model::span::{SpanKind, StatusCode};
 use common_model::time::UnixNanos;
 use common_plan::contract::{QueryContext, QueryError};
-use common_plan::query::scalar::TimeRole;
-use common_plan::query::scalar::format_rfc3339;
+use common_plan::query::scalar::{TimeRole, format_rfc3339};
 use common_plan::query::states::StateList;
 use common_plan::query::{
     AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, QueryPlan, QueryShape,
@@ -272,7 +271,7 @@ fn span_kind_filter(call: &JaegerApiCall) -> Result<SpanFilter, JaegerApiError> 
     Ok(SpanFilter::any(kinds.into_iter().map(kind_equals).collect()))
 }
 
-/// Parses the time windows of the chart. All time parameters are in milliseconds.
+/// Parses the time windows of the chart. All durations are in milliseconds.
 fn parse_windows(call: &JaegerApiCall) -> Result<SlidingWindows, JaegerApiError> {
     let now = UnixNanos::now();
     let end = params::time(&call.params, "endTs", TimeRole::Exact, now)?.unwrap_or(now);

@@ -12,6 +12,7 @@ use common_model::ids::TraceId;
 use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf};
 use common_model::otlp::write::MessageWriter;
 use common_model::pasted::PastedId as _;
+use common_model::span::parents::reparent_early_children;
 use common_model::span::{Resource, SERVICE_NAME, Span, Trace};
 use common_model::value::Attribute;
 use common_plan::contract::{QueryCaveats, QueryError};
@@ -207,6 +208,9 @@ pub(super) async fn fetch_trace(
     let found = output.result.into_traces()?;
     output.caveats.mark_partial_if_truncated();
     let mut trace = found.into_iter().next().map(|found| found.trace);
+    if let Some(trace) = &mut trace {
+        reparent_early_children(&mut trace.spans);
+    }
     // Grafana subtracts the start without a sign, so a missing end would make a span last for centuries.
     for span in trace.iter_mut().flat_map(|trace| &mut trace.spans) {
         span.end.0 = span.start.0.saturating_add(span.duration_nanos());

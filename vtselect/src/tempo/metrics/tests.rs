@@ -440,6 +440,24 @@ async fn errors_state_what_was_expected() {
 }
 
 #[tokio::test]
+async fn the_range_may_have_any_unit() {
+    let router = router(&shop_spans()).await;
+    let query = "{ } | count_over_time()";
+    let expected = parse_series(&query_range_json(&router, query, &[]).await);
+    assert!(!expected.is_empty());
+    for suffix in ["000", "000000", "000000000", ".0", "e+00"] {
+        let [start, end] = [0, 60].map(|offset| format!("{}{suffix}", START / SECOND + offset));
+        let params = [("q", query), ("start", &start), ("end", &end), ("step", "10s")];
+        let (_, body) = get_bytes(&router, "query_range", &params, "application/json").await;
+        assert_eq!(
+            parse_series(&serde_json::from_slice(&body).unwrap()),
+            expected,
+            "{start}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn documented_metrics_queries_succeed() {
     let router = router(&shop_spans()).await;
     let page = include_str!("../../../../docs/query/traceql.md");

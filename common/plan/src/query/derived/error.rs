@@ -38,8 +38,14 @@ static STATUS_MESSAGE: Alternatives = Alternatives::new(|| {
         Column::Field(SpanField::StatusMessage),
         Column::span("error.message"),
         Column::span("error.msg"),
+        // Bridges from OpenTelemetry and OpenCensus to formats without a status.
+        Column::span("otel.status_description"),
+        Column::span("opencensus.status_description"),
+        Column::span("status.message"),
     ]
 });
+/// Zipkin's mark of a failure. Its value is a message, a status code or a boolean.
+static ERROR_TAG: Alternatives = Alternatives::new(|| span_attributes(&["error"]));
 static HTTP_STATUS: Alternatives = Alternatives::new(|| span_attributes(&HTTP_STATUS_KEYS));
 static MICROMETER_OUTCOME: Alternatives = Alternatives::new(|| span_attributes(&[MICROMETER_OUTCOME_KEY]));
 static MICROMETER_STATUS: Alternatives = Alternatives::new(|| span_attributes(&["status"]));
@@ -74,6 +80,7 @@ pub(super) fn inputs() -> Vec<Column> {
         &EXCEPTION_TYPE,
         &EXCEPTION_MESSAGE,
         &STATUS_MESSAGE,
+        &ERROR_TAG,
         &MICROMETER_STATUS,
         &OTHER_STATUS,
         &ERROR_TYPE,
@@ -92,7 +99,16 @@ pub fn error(span: &dyn ColumnAccess) -> Option<String> {
         return None;
     }
     let message = first_line(span, &EXCEPTION_MESSAGE).or_else(|| first_line(span, &STATUS_MESSAGE));
-    with_exception_type(span, message).or_else(|| type_or_code(span))
+    let is_flag = |tag: &str| {
+        ["true", "false", "1", "0"]
+            .iter()
+            .any(|flag| tag.eq_ignore_ascii_case(flag))
+    };
+    let tag = first_line(span, &ERROR_TAG).filter(|tag| !is_flag(tag));
+    let message = message.or_else(|| tag.clone().filter(|tag| !is_code(tag)));
+    with_exception_type(span, message)
+        .or_else(|| type_or_code(span))
+        .or(tag)
 }
 
 /// Returns the first exception that a span recorded, as `type: message`, whether or not the span failed.
@@ -112,9 +128,12 @@ pub fn http_status(span: &dyn ColumnAccess) -> Option<u16> {
     first_text(span, &HTTP_STATUS).or_else(micrometer)?.parse().ok()
 }
 
+fn is_code(text: &str) -> bool {
+    text.parse::<i64>().is_ok() || text == "_OTHER" || GRPC_CODES.contains(&text)
+}
+
 /// The type tells more, unless it only repeats the code, as the conventions ask where there was no exception.
 fn type_or_code(span: &dyn ColumnAccess) -> Option<String> {
-    let is_code = |kind: &str| kind.parse::<i64>().is_ok() || kind == "_OTHER" || GRPC_CODES.contains(&kind);
     match first_line(span, &ERROR_TYPE).filter(|kind| !kind.eq_ignore_ascii_case(NO_VALUE)) {
         Some(kind) if !is_code(&kind) => Some(kind),
         kind => status_code(span).or(kind),

@@ -88,6 +88,22 @@ fn the_error_is_the_exception_or_the_message_or_the_status_code() {
 }
 
 #[test]
+fn the_error_tag_is_a_message_unless_it_is_a_flag_or_repeats_the_code() {
+    for (tag, status, expected) in [
+        ("pool exhausted", "500", Some("pool exhausted")),
+        ("500", "500", Some("HTTP 500")),
+        ("UNAVAILABLE", "200", Some("UNAVAILABLE")),
+        ("True", "500", Some("HTTP 500")),
+        ("true", "200", None),
+        ("", "200", None),
+    ] {
+        let mut failed = span("GET", SpanKind::SERVER, &[("error", tag), ("http.status_code", status)]);
+        failed.status_code = StatusCode::ERROR;
+        assert_eq!(error(&failed).as_deref(), expected, "{tag}");
+    }
+}
+
+#[test]
 fn the_type_of_an_error_precedes_its_code_unless_it_repeats_it() {
     let cases: [(&[(&str, &str)], &str); 6] = [
         (

@@ -158,6 +158,10 @@ impl SpanForest {
     pub(super) fn sibling_key(&self, spans: &TraceSpans<'_>, span: u32) -> Option<SiblingKey> {
         let parent_id = spans.node(span).parent;
         match self.parent(span) {
+            // The span arrived before its parent, which then got a new id.
+            Some(parent) if spans.node(parent).span_id == parent_id.unshared() => {
+                Some(SiblingKey::ParentId(parent_id.unshared()))
+            }
             Some(parent) if spans.node(parent).span_id != parent_id => Some(SiblingKey::Client(parent)),
             _ => (!parent_id.is_zero()).then_some(SiblingKey::ParentId(parent_id)),
         }

@@ -56,7 +56,7 @@ impl SpanForest {
             sorted_ids.extend(members.iter().map(|span| ids[*span as usize]));
             sorted_ids.sort_unstable();
             let lineages = members.iter().map(|span| lineage(*span, SpanKind::default()));
-            forest.set_parents(&members, resolver.resolve(lineages));
+            forest.set_parents(&members, resolver.resolve_with_early_children(lineages));
             if !sorted_ids.is_sorted_by(|a, b| a < b) || members.iter().any(|span| forest.may_begin_cycle(*span)) {
                 irregular_traces.push(trace);
             }

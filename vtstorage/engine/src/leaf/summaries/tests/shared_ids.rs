@@ -13,12 +13,17 @@ use common_plan::query::{QueryResult, SpanFilter, TraceOrder};
 #[test]
 fn the_server_is_the_child_of_its_client_in_one_block_and_in_several() {
     use SpanRelation::{Child, Descendant, Parent, Sibling};
-    for gap in [1, HOUR] {
+    for (gap, has_new_id) in [(1, false), (HOUR, false), (1, true), (HOUR, true)] {
         let with_kind = |kind, span| Span { kind, ..span };
+        let mut server = span(0, 2, "server", NOON + 2 * gap);
+        if has_new_id {
+            server.parent_span_id = Some(server.span_id);
+            server.span_id = server.span_id.unshared();
+        }
         let spans = [
             span(0, 1, "root", NOON),
             with_kind(SpanKind::CLIENT, span(0, 2, "client", NOON + gap)),
-            with_kind(SpanKind::SERVER, span(0, 2, "server", NOON + 2 * gap)),
+            with_kind(SpanKind::SERVER, server),
             span(0, 3, "work", NOON + 3 * gap),
         ];
         let view = hourly_view(&spans, 0..=u64::MAX);
@@ -30,6 +35,7 @@ fn the_server_is_the_child_of_its_client_in_one_block_and_in_several() {
             ("root", Child, "server", false),
             ("client", Child, "work", false),
             ("client", Sibling, "server", false),
+            ("server", Sibling, "work", false),
         ] {
             let stage = SpanSetStage::Select(SpanSelector::Related {
                 relation,
