@@ -27,7 +27,7 @@ const SPAN_METRICS: &str = r#"* | stats by (_time:1h, "resource_attr:service.nam
 const QUANTILE_FIELDS: [&str; 5] = ["quantile(0.9, duration)", "p50", "p95", "client_p50", "client_p95"];
 
 /// The folders of the releases whose rollups the current build replaces.
-const RELEASES_WITH_OBSOLETE_ROLLUPS: [&str; 3] = ["5fe604ee", "ba235f1a", "efdfd6df"];
+const RELEASES_WITH_OBSOLETE_ROLLUPS: [&str; 4] = ["5fe604ee", "ba235f1a", "efdfd6df", "b8b66cee"];
 
 fn fixture_name(topology: Topology) -> String {
     format!("{}-rollups", topology.name())

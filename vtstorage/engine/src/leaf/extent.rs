@@ -29,6 +29,10 @@ impl ExtentFilter {
         Self(self.0.within(slots))
     }
 
+    pub(super) fn with_all_epochs(&self) -> Self {
+        Self(Extent::for_slots(self.0.slots, self.0.slot_set()))
+    }
+
     /// Returns the slots of an epoch that are in the extent.
     pub(super) fn slots_at(&self, epoch: Epoch) -> SlotSet {
         self.0.slots_at(epoch)

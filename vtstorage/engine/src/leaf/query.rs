@@ -209,10 +209,19 @@ impl LeafQuery {
     /// Returns a query for another plan that sees the same spans. It reads no rollups, and its reads are not counted.
     pub(super) fn for_other_plan(&self, plan: QueryPlan, context: QueryContext) -> Result<Self, QueryError> {
         Ok(Self {
+            adjacency: self.adjacency.clone(),
             max_trace_duration: self.max_trace_duration,
             extent: self.extent.clone(),
             corruption_policy: self.corruption_policy.clone(),
             ..Self::new(plan, context, self.view.clone(), self.index.clone(), self.pool.clone())?
+        })
+    }
+
+    /// Returns a query that also sees the epochs of its slots that the node stores, but is not queried for.
+    pub(super) fn with_all_epochs(&self) -> Result<Self, QueryError> {
+        Ok(Self {
+            extent: self.extent.as_ref().map(ExtentFilter::with_all_epochs),
+            ..self.for_other_plan(self.plan.clone(), self.context.clone())?
         })
     }
 

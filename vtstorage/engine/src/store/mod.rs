@@ -107,7 +107,7 @@ pub(crate) use policy::merge_plan::BLOCK_ROWS;
 pub use policy::variants::VariantSelector;
 pub use rewrite::{DiscardCursor, DiscardProgress, DiscardStep, ForeignRowSearch};
 pub(crate) use rollups::{
-    BuildTicket, Rollup, RollupForest, RollupIndex, RollupNode, RollupStore, RollupTree, RollupTreeKey,
+    BuildTicket, Rollup, RollupForest, RollupIndex, RollupNode, RollupStore, RollupTree, RollupTreeKey, SeenDays,
 };
 pub use setup::cache_size::{CacheSize, CacheSizeError};
 pub use setup::config::{StorageConfig, WalSync};

@@ -174,16 +174,25 @@ pub struct RollupScope {
     pub context: Option<TraceContext>,
 }
 
+impl RollupScope {
+    /// See [`TraceContext::has_endless_trace`].
+    pub fn has_endless_trace(&self) -> bool {
+        self.context.as_ref().is_some_and(|context| context.has_endless_trace)
+    }
+}
+
 /// The state of the other blocks at the time when the calls of some blocks were found.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct TraceContext {
-    /// The blocks that hold other spans of the same traces.
+    /// The blocks that hold other spans of the same traces, including those in epochs that were not visible.
     pub partners: VersionSet,
     /// The spans of local blocks from this id on are not reflected in the rollup.
     pub first_unseen_block: BlockId,
-    /// A hash of the state of the adjacent partitions, if the blocks are close to midnight, and of the counted slots
-    /// that were not visible in nearby epochs.
+    /// A hash of the counted slots that were not visible in the epochs of `partners`, and of the adjacent runs in object
+    /// storage.
     pub surroundings: u64,
+    /// True if a trace has so many blocks that only its calls between nearby spans were counted.
+    pub has_endless_trace: bool,
 }
 
 /// The entry point of a file.

@@ -10,7 +10,7 @@ use vtstorage_disk::error::StorageError;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Increase this with any change to the types in a file, or to the meaning of a series key.
-const FORMAT_VERSION: u64 = 10;
+const FORMAT_VERSION: u64 = 11;
 
 /// The trailer consists of the format id and the offset of the header.
 pub const TRAILER_BYTES: usize = 16;

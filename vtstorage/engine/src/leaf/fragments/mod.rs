@@ -3,9 +3,10 @@
 //! `numbered_traces` numbers the traces, and `window` finds the blocks that have them. The trace table of `summaries`
 //! and the service graph both use these.
 //!
-//! [`FragmentSearch`] decides how far the graph has to search. A lookup in the trace index costs more than finding all
-//! calls of a trace. So it searches a time *window*, and looks up only the traces without a root in it. A span starts
-//! after its ancestors, so if the root starts in the window, all ancestors do.
+//! [`FragmentSearch`] decides how far the graph has to search. A child can start at any time after its parent, so it
+//! searches all later partitions. Looking up every trace in the earlier ones too would make the cost of a query of recent
+//! data grow with the retention. So before the *horizon*, which `--storage.maxTraceDuration` sets, it looks up only the
+//! traces that have no recent root.
 
 mod numbered_traces;
 mod prefixes;
@@ -45,16 +46,19 @@ const MEMORY_LIMIT_DIVISOR: usize = 8;
 /// A smaller block counts as this many traces, because callers also keep some state per block.
 const MIN_TRACES_PER_BLOCK: usize = 512;
 
-/// Number of traces per index lookup.
-const TRACES_PER_LOOKUP: usize = 1 << 10;
-
 /// A trace in more blocks than this, such as that of an endless loop, would make each search read all of them. Only
-/// its fragments in the window are found, and the earliest one, which has the root.
-const MAX_BLOCKS_PER_TRACE: usize = 256;
-const ENDLESS_TRACE: &str =
-    "a trace is spread over too many blocks: calls between its spans may be missing if these start far apart";
+/// its fragments close to the wanted ones are found, and the earliest one, which has the root.
+const MAX_BLOCKS_PER_TRACE: usize = 1_024;
 
-/// Returns the time range in which the other spans of the traces in `starts` are expected.
+/// Tells the client that the calls of an [endless](MAX_BLOCKS_PER_TRACE) trace are not exact.
+pub(super) fn report_endless_trace(query: &LeafQuery) {
+    query.context.caveats().add(
+        CaveatReason::LimitReached,
+        "a trace is spread over too many blocks: calls between its spans may be missing if these start far apart",
+    );
+}
+
+/// Returns the time range in which most other spans of the traces in `starts` are.
 pub(super) fn with_margin(starts: TimeRange) -> TimeRange {
     starts.widened(CHILD_SEARCH_MARGIN)
 }
@@ -140,8 +144,8 @@ pub(super) struct FragmentSearch {
     pub(super) blocks: BTreeMap<(Date, BlockId), BlockFragments>,
     /// One fragment per trace for all heads together. Only its length has a meaning.
     pub(super) in_heads: Vec<TraceFragment>,
-    /// The earliest start in each of `in_heads`.
-    head_starts: Vec<UnixNanos>,
+    /// The blocks of [endless](MAX_BLOCKS_PER_TRACE) traces, most of which are not read.
+    pub(super) endless_blocks: Vec<Arc<StoredBlock>>,
     /// False once a block could not be read.
     pub(super) is_complete: bool,
     /// For each trace, the start of its latest fragment with a root span.
@@ -170,34 +174,66 @@ impl FragmentSearch {
             traces: traces.into(),
             blocks: BTreeMap::new(),
             in_heads: Vec::new(),
-            head_starts: Vec::new(),
+            endless_blocks: Vec::new(),
             is_complete: true,
             searched: HashSet::new(),
             memory,
         })
     }
 
-    /// Finds the fragments of `wanted` in their windows, which must overlap, and all fragments of those traces that
-    /// begin earlier or are `distant`.
-    pub(super) fn complete<'w>(
+    /// Finds all fragments of `wanted`.
+    pub(super) fn complete(query: &Arc<LeafQuery>, wanted: &[&WantedTraces]) -> Result<Self, StorageError> {
+        Self::in_ranges(query, wanted, &[TimeRange::ALL], |_| true)
+    }
+
+    /// Finds the fragments of `wanted` in their own sources, and in the selected blocks that overlap `ranges`.
+    pub(super) fn in_ranges(
         query: &Arc<LeafQuery>,
-        wanted: impl Iterator<Item = &'w WantedTraces> + Clone,
-        distant: &HashSet<u64>,
+        wanted: &[&WantedTraces],
+        ranges: &[TimeRange],
+        is_selected: impl Fn(&StoredBlock) -> bool,
     ) -> Result<Self, StorageError> {
-        let mut search = Self::new(query, wanted.clone().map(|wanted| wanted.all.clone()).collect())?;
-        let Some(window) = wanted.clone().map(WantedTraces::window).reduce(TimeRange::hull) else {
+        let mut search = Self::new(query, wanted.iter().map(|wanted| wanted.all.clone()).collect())?;
+        let Some(starts) = wanted.iter().map(|wanted| wanted.starts).reduce(TimeRange::hull) else {
             return Ok(search);
         };
-        search.search_window(window)?;
-        let early: HashSet<u64> = wanted.flat_map(|wanted| &wanted.early).map(TraceId::hash).collect();
-        let unresolved = (0..search.traces.len()).filter(|trace| {
-            let hash = search.traces.hash(*trace);
-            !search.has_root_in(*trace, window) || early.contains(&hash) || distant.contains(&hash)
-        });
-        let unresolved = Vec::from_iter(unresolved);
-        let hashes = Vec::from_iter(unresolved.iter().map(|trace| search.traces.hash(*trace)));
-        query.check_unread(|unread| !hashes.is_empty() && unread.has_any_trace(&hashes))?;
-        search.look_up(&unresolved, window)?;
+        let near = with_margin(starts);
+        let horizon = TraceWindow::around(query, starts).starts().start.min(near.start);
+
+        let mut found = FoundBlocks::new();
+        for range in ranges.iter().filter(|range| range.end >= horizon) {
+            let range = TimeRange::new(range.start.max(horizon), range.end);
+            found.extend(TraceWindow::new(range).search(query, range, &search.traces)?);
+        }
+        let mut blocks = search.blocks_to_read(found, near);
+        blocks.retain(|block| is_selected(block));
+        blocks.extend(wanted.iter().filter_map(|wanted| wanted.all.origin.clone()));
+        search.read_blocks(blocks)?;
+
+        let earlier = ranges.iter().copied().filter(|range| range.start < horizon);
+        let Some(earlier) = earlier.reduce(TimeRange::hull) else {
+            return Ok(search);
+        };
+        let earlier = TimeRange::new(earlier.start, earlier.end.min(horizon));
+        let recent = TimeRange::new(near.start, UnixNanos::MAX);
+        let early = wanted.iter().flat_map(|wanted| &wanted.early);
+        let early: HashSet<u64> = early.map(TraceId::hash).collect();
+        let unresolved = (0..search.traces.len())
+            .filter(|trace| !search.has_root_in(*trace, recent) || early.contains(&search.traces.hash(*trace)));
+        let found = look_up_blocks(query, earlier, &search.traces, unresolved.collect())?;
+        let mut blocks = search.blocks_to_read(found, near);
+        blocks.retain(|block| is_selected(block));
+        search.read_blocks(blocks)?;
+        Ok(search)
+    }
+
+    /// Finds all fragments of a few traces. Of an [endless](MAX_BLOCKS_PER_TRACE) one, it finds those in `near`.
+    pub(super) fn look_up(query: &Arc<LeafQuery>, traces: &[TraceId], near: TimeRange) -> Result<Self, StorageError> {
+        let mut search = Self::new(query, FoundTraces::anywhere(traces))?;
+        let numbers = Vec::from_iter(0..search.traces.len());
+        let found = look_up_blocks(query, TimeRange::ALL, &search.traces, numbers)?;
+        let blocks = search.blocks_to_read(found, near);
+        search.read_blocks(blocks)?;
         Ok(search)
     }
 
@@ -206,47 +242,23 @@ impl FragmentSearch {
         start.is_some_and(|start| window.contains(start))
     }
 
-    /// Returns the hashes of the traces that have a fragment after the window of another one.
-    pub(super) fn distant_traces(&self) -> Vec<u64> {
-        // For each trace, when the first of its blocks ends, and when the last one begins.
-        let mut bounds = vec![(UnixNanos::MAX, UnixNanos(0)); self.traces.ids.len()];
-        for (fragment, start) in self.in_heads.iter().zip(&self.head_starts) {
-            bounds[fragment.trace as usize].0 = *start;
-        }
-        for BlockFragments { block, fragments } in self.blocks.values() {
-            let starts = block.summary.starts();
-            for fragment in fragments {
-                let (first_end, last_start) = &mut bounds[fragment.trace as usize];
-                *first_end = starts.end.min(*first_end);
-                *last_start = starts.start.max(*last_start);
-            }
-        }
-        let distant = (0..)
-            .zip(bounds)
-            .filter(|(_, (first_end, last_start))| *last_start > first_end.saturating_add(CHILD_SEARCH_MARGIN));
-        distant.map(|(trace, _)| self.traces.hash(trace)).collect()
-    }
-
     fn search_heads(&mut self) -> Result<(), StorageError> {
-        let mut found: HashMap<u32, (u32, UnixNanos)> = HashMap::new();
+        let mut found: HashMap<u32, u32> = HashMap::new();
         for head in self.query.heads() {
             maybe_yield()?;
             for row in &head.batch.rows {
                 if let Some(trace) = self.traces.number(&row.trace_id, row.hash)
                     && self.query.is_in_extent(head.batch.epoch, row.hash)
                 {
-                    let (spans, first_start) = found.entry(trace).or_insert((0, UnixNanos::MAX));
-                    *spans += 1;
-                    *first_start = UnixNanos(row.start).min(*first_start);
+                    *found.entry(trace).or_default() += 1;
                     let root_start = &mut self.root_starts[trace as usize];
                     *root_start = row.parent.is_zero().then_some(UnixNanos(row.start)).max(*root_start);
                 }
             }
         }
-        let mut found = Vec::from_iter(found);
-        found.sort_unstable();
-        let fragment = |(trace, (spans, start))| (TraceFragment { trace, rows: 0..spans }, start);
-        (self.in_heads, self.head_starts) = found.into_iter().map(fragment).unzip();
+        let fragment = |(trace, spans)| TraceFragment { trace, rows: 0..spans };
+        self.in_heads = found.into_iter().map(fragment).collect();
+        self.in_heads.sort_unstable_by_key(|fragment| fragment.trace);
         Ok(())
     }
 
@@ -256,50 +268,30 @@ impl FragmentSearch {
         self.read_blocks(found.into_values().map(|found| found.block).collect())
     }
 
-    /// Finds the fragments in `blocks`.
-    pub(super) fn search_blocks(&mut self, mut blocks: Vec<Arc<StoredBlock>>) -> Result<(), StorageError> {
-        let mut found = FoundBlocks::new();
-        for starts in TimeRange::disjoint_union(blocks.iter().map(|block| block.summary.starts()).collect()) {
-            found.extend(TraceWindow::new(starts).search(&self.query, starts, &self.traces)?);
+    /// Leaves out the blocks outside `near` that have only [endless](MAX_BLOCKS_PER_TRACE) traces.
+    fn blocks_to_read(&mut self, found: FoundBlocks, near: TimeRange) -> Vec<Arc<StoredBlock>> {
+        let mut block_counts: HashMap<u32, usize> = HashMap::new();
+        for trace in found.values().flat_map(|found| found.traces.iter().flatten()) {
+            *block_counts.entry(*trace).or_default() += 1;
         }
-        blocks.retain(|block| found.contains_key(&(block.day, block.id)));
-        self.read_blocks(blocks)
-    }
-
-    /// Finds the fragments of some traces in all partitions. Of an [endless](MAX_BLOCKS_PER_TRACE) trace, it finds those
-    /// in `window`.
-    pub(super) fn look_up(&mut self, numbers: &[u32], window: TimeRange) -> Result<(), StorageError> {
-        let query = self.query.clone();
-        let mut found = BTreeMap::new();
-        for numbers in numbers.chunks(TRACES_PER_LOOKUP) {
-            maybe_yield()?;
-            let hashes: Vec<u64> = numbers.iter().map(|trace| self.traces.hash(*trace)).collect();
-            let indexed = query.index.blocks_of_traces(&query.view, query.tenant(), &hashes)?;
-            for ((trace, hash), mut blocks) in numbers.iter().zip(hashes).zip(indexed) {
-                blocks.retain(|block| query.is_in_extent(block.epoch(), hash));
-                if blocks.len() > MAX_BLOCKS_PER_TRACE {
-                    query.context.caveats().add(CaveatReason::LimitReached, ENDLESS_TRACE);
-                    let earliest = blocks.iter().map(|block| block.summary.min_start).min();
-                    blocks.retain(|block| {
-                        let starts = block.summary.starts();
-                        window.overlaps(starts.start, starts.end) || Some(starts.start.0) == earliest
-                    });
-                    self.ignore_heads_after(*trace, window.end);
-                }
-                found.extend(blocks.into_iter().map(|block| ((block.day, block.id), block)));
+        let is_endless = |trace: u32| block_counts[&trace] > MAX_BLOCKS_PER_TRACE;
+        let mut found = Vec::from_iter(found.into_values());
+        found.sort_by_key(|found| found.block.summary.min_start);
+        let mut begun = HashSet::new();
+        let mut blocks = Vec::new();
+        for BlockWithTraces { block, traces } in found {
+            let starts = block.summary.starts();
+            let mut is_needed = traces.is_none() || near.overlaps(starts.start, starts.end);
+            for trace in traces.into_iter().flatten() {
+                is_needed |= !is_endless(trace) || begun.insert(trace);
+                self.endless_blocks.extend(is_endless(trace).then(|| block.clone()));
             }
+            blocks.extend(is_needed.then_some(block));
         }
-        self.read_blocks(found.into_values().collect())
-    }
-
-    /// Forgets the fragment of a trace in the heads if it starts after `end`.
-    fn ignore_heads_after(&mut self, trace: u32, end: UnixNanos) {
-        if let Ok(index) = self.in_heads.binary_search_by_key(&trace, |fragment| fragment.trace)
-            && self.head_starts[index] > end
-        {
-            self.in_heads.remove(index);
-            self.head_starts.remove(index);
+        if !begun.is_empty() {
+            report_endless_trace(&self.query);
         }
+        blocks
     }
 
     fn read_blocks(&mut self, mut blocks: Vec<Arc<StoredBlock>>) -> Result<(), StorageError> {

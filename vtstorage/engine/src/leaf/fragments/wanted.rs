@@ -1,6 +1,6 @@
 //! The traces of one source whose other fragments are needed, and the times at which to expect these.
 
-use super::{FoundTraces, with_margin};
+use super::FoundTraces;
 use crate::leaf::query::LeafQuery;
 use common_model::ids::TraceId;
 use common_model::time::{TimeRange, UnixNanos};
@@ -16,7 +16,7 @@ const TRACES_PER_EARLY_TRACE: usize = 32;
 pub(in crate::leaf) struct WantedTraces {
     pub(in crate::leaf) all: FoundTraces,
     /// Those that start long before all others. A span arrives when it ends, so most blocks have a few. They are looked
-    /// up in the index, because they would make the window much longer.
+    /// up before the horizon, because they would move it back for all traces.
     pub(in crate::leaf) early: Vec<TraceId>,
     /// When the spans of the other traces start.
     pub(in crate::leaf) starts: TimeRange,
@@ -74,10 +74,5 @@ impl WantedTraces {
             early: early.map(|(id, _)| *id).collect(),
             starts: TimeRange::new(UnixNanos(first_start), last_start.max(UnixNanos(first_start))),
         })
-    }
-
-    /// Returns the start times of the blocks that usually have all other spans of the traces.
-    pub(in crate::leaf) fn window(&self) -> TimeRange {
-        with_margin(self.starts)
     }
 }

@@ -149,7 +149,7 @@ impl StoreInner {
         }
 
         // Rollups are corrected only for blocks with new ids. Until the record changes, results count as incomplete.
-        let removed = self.rollups.remove_calls_around(stored.day);
+        let removed = self.rollups.remove_calls_of(&stored.summary.tenants);
         let recorded = removed.and_then(|()| self.blocks.corruption().reinstate(part, Vec::new()));
         // A block that stays in the record must not be merged.
         recorded.inspect_err(|_| self.heads.install((*without_block).clone(), None))?;

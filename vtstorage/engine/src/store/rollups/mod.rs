@@ -6,12 +6,13 @@
 
 mod replacements;
 mod sampling;
+mod seen_days;
 mod tree;
 
+pub(crate) use seen_days::SeenDays;
 pub(crate) use tree::{RollupForest, RollupNode, RollupTree, RollupTreeKey};
 
 use super::disk::directory::file_error;
-use super::memory::adjacency::BlockAdjacency;
 use super::memory::view::PartitionMap;
 use super::setup::rollup_config::RollupConfig;
 use common_base::memory::{MemoryBudget, MemoryConsumer};
@@ -67,6 +68,10 @@ impl Rollup {
         self.scope.blocks.keys().iter().chain(partners)
     }
 
+    fn has_calls_of(&self, tenants: &[TenantId]) -> bool {
+        self.scope.kind == RollupKind::Calls && tenants.contains(&self.scope.tenant)
+    }
+
     fn partition(&self) -> (TenantId, Date) {
         (self.scope.tenant, self.scope.starts.start.day())
     }
@@ -83,6 +88,7 @@ pub(crate) struct RollupIndex {
     pub(crate) by_partition: BTreeMap<(TenantId, Date), Arc<Vec<Arc<Rollup>>>>,
     /// No local block with a lower id has late spans of the traces in these rollups.
     pub(crate) checked_before: BlockId,
+    seen_days: Arc<BTreeMap<TenantId, SeenDays>>,
     /// When slots were last dropped from a block.
     pub(crate) last_discard: Option<Instant>,
     /// The most recent block replacements, oldest first.
@@ -196,6 +202,8 @@ impl RollupStore {
             let path = entry.path();
             if entry.file_name() == CHECKED_FILE && !is_rolled_back {
                 index.checked_before = checked_before;
+            } else if entry.file_name() == seen_days::FILE && !config.rollups_disable {
+                index.seen_days = seen_days::load(&path).into();
             } else if let Some(rollup) = load(&path).filter(|rollup| is_usable(&rollup.scope)) {
                 writer.next_number = writer.next_number.max(rollup.number.saturating_add(1));
                 index.insert(rollup.into());
@@ -334,13 +342,10 @@ impl RollupStore {
         })
     }
 
-    /// Durably deletes the rollups of calls that may lack those to and from a block of `day`, including one that is
-    /// being built.
-    pub(crate) fn remove_calls_around(&self, day: Date) -> Result<(), StorageError> {
+    /// Durably deletes the rollups of calls of some tenants, including one that is being built.
+    pub(crate) fn remove_calls_of(&self, tenants: &[TenantId]) -> Result<(), StorageError> {
         self.cancel_builds();
-        self.remove_locked(&self.writer.lock(), |rollup| {
-            rollup.scope.kind == RollupKind::Calls && BlockAdjacency::are_adjacent(rollup.partition().1, day)
-        })
+        self.remove_locked(&self.writer.lock(), |rollup| rollup.has_calls_of(tenants))
     }
 
     fn remove_locked(&self, writer: &WriterState, is_obsolete: impl Fn(&Rollup) -> bool) -> Result<(), StorageError> {

@@ -8,8 +8,9 @@ use super::cache::{self, CachedCalls};
 use super::fragments::LoadedFragments;
 use super::join::FragmentJoin;
 use super::values::ValueInterner;
-use super::{CallSink, MEMORY_PURPOSE, RunningGraphQuery, SourceCalls, local, map_in_parallel};
+use super::{MEMORY_PURPOSE, RunningGraphQuery, SourceCalls, local, map_in_parallel};
 use crate::leaf::fragments::{FragmentSearch, NumberedTraces, TraceFragment, fitting_prefix_len};
+use crate::leaf::query::LeafQuery;
 use common_model::date::Date;
 use common_model::ids::TraceId;
 use common_model::invariant::DebugUnwrap;
@@ -46,14 +47,19 @@ pub(super) struct BatchSource {
 }
 
 impl BatchSource {
-    /// Returns the sources in which a search has found fragments. None of them is a target yet.
-    pub(super) fn all(search: &FragmentSearch) -> Vec<Self> {
-        let blocks = (search.blocks.values()).map(|found| (Some(found.block.clone()), &found.fragments));
-        let sources = blocks.chain([(None, &search.in_heads)]);
+    /// Returns the sources in which a search has found fragments in the query's extent. None of them is a target yet.
+    pub(super) fn all(query: &LeafQuery, search: &FragmentSearch) -> Vec<Self> {
+        let blocks = search.blocks.values().map(|found| {
+            let fragments = found.fragments.iter();
+            let visible = fragments
+                .filter(|fragment| query.is_in_extent(found.block.epoch(), search.traces.hash(fragment.trace)));
+            (Some(found.block.clone()), Vec::from_iter(visible.cloned()))
+        });
+        let sources = blocks.chain([(None, search.in_heads.clone())]);
         let with_fragments = sources.filter(|(_, fragments)| !fragments.is_empty());
-        let to_source = |(block, fragments): (_, &Vec<TraceFragment>)| Self {
+        let to_source = |(block, fragments)| Self {
             block,
-            fragments: fragments.clone(),
+            fragments,
             is_target: false,
             matching: None,
             cache_key: None,
@@ -95,18 +101,13 @@ impl JoinBatch {
         search: &FragmentSearch,
         mut sources: Vec<BatchSource>,
     ) -> Result<(), StorageError> {
-        match &graph.sink {
-            CallSink::Totals(_) => add_cached_calls(graph, &mut sources, search.traces.ids.len())?,
-            CallSink::Rollup { partners, .. } => {
-                let blocks = sources.iter().filter_map(|source| source.block.clone());
-                (partners.lock()).extend(blocks.map(|block| ((block.day, block.id), block)));
-            }
-            CallSink::Rows(_) => {}
+        if !graph.is_for_rollup() {
+            add_cached_calls(graph, &mut sources, search.traces.ids.len())?;
         }
         sources.sort_by_key(|source| !source.is_target);
         let batch = Self {
             graph: graph.clone(),
-            split_spans: count_split_spans(&sources, search.traces.ids.len()),
+            split_spans: count_split_spans(&graph.query, &sources, search.traces.ids.len()),
             target_count: sources.partition_point(|source| source.is_target),
             sources,
             traces: search.traces.clone(),
@@ -352,12 +353,18 @@ fn add_cached_calls(
 }
 
 /// Computes [`JoinBatch::split_spans`]. Rows in heads are not ordered by trace, so their traces always count as split.
-fn count_split_spans(sources: &[BatchSource], trace_count: usize) -> Vec<u32> {
+/// So do those with a superseded row, which must not serve as a parent: a rewrite of its block would change the calls.
+fn count_split_spans(query: &LeafQuery, sources: &[BatchSource], trace_count: usize) -> Vec<u32> {
     let mut totals = vec![(0u32, false); trace_count];
     for source in sources {
+        let current = (source.block.as_ref()).and_then(|block| query.view.current_rows_of_block(block));
+        let superseded = current.map(|rows| rows.complement());
         for fragment in &source.fragments {
             let (spans, is_split) = &mut totals[fragment.trace as usize];
             *is_split |= *spans > 0 || source.block.is_none();
+            *is_split |= superseded
+                .as_ref()
+                .is_some_and(|rows| rows.contains_any(&fragment.rows));
             *spans = spans.saturating_add(fragment.rows.len() as u32);
         }
     }

@@ -14,12 +14,28 @@ use vtstorage_format::block::{BlockLocation, StoredBlock};
 use vtstorage_format::rollup::{BlockBitmap, BlockKey, RollupRow};
 use vtstorage_format::rows::RowSet;
 
+/// The blocks with spans of a rollup's traces, including its own and those outside the extent.
+#[derive(Default)]
+pub(super) struct RollupPartners {
+    blocks: HashMap<BlockKey, Arc<StoredBlock>>,
+    has_endless_trace: bool,
+}
+
+impl RollupPartners {
+    pub(super) fn add(&mut self, search: &FragmentSearch) {
+        let blocks = search.blocks.values().map(|found| found.block.clone());
+        (self.blocks).extend(blocks.map(|block| ((block.day, block.location), block)));
+        self.has_endless_trace |= !search.endless_blocks.is_empty();
+    }
+}
+
 /// The result of [`roll_up_calls`].
 pub(in crate::leaf::aggregate) enum CallRollupOutcome {
     Complete {
         builder: CallRollupBuilder,
-        /// The blocks with spans of the same traces, including the rollup's own.
+        /// See [`RollupPartners`].
         partners: Vec<Arc<StoredBlock>>,
+        has_endless_trace: bool,
     },
     /// These blocks have spans of a trace that is too large to join, so the rollup would lack calls.
     HugeTrace(HashSet<BlockLocation>),
@@ -39,10 +55,14 @@ pub(in crate::leaf::aggregate) fn roll_up_calls(
     targets::add_calls(&graph, blocks)?;
     let incomplete_blocks = std::mem::take(&mut *graph.incomplete_blocks.lock());
     match &graph.sink {
-        CallSink::Rollup { builder, partners } if incomplete_blocks.is_empty() => Ok(CallRollupOutcome::Complete {
-            builder: std::mem::replace(&mut *builder.lock(), CallRollupBuilder::new(0)),
-            partners: partners.lock().values().cloned().collect(),
-        }),
+        CallSink::Rollup { builder, partners } if incomplete_blocks.is_empty() => {
+            let partners = std::mem::take(&mut *partners.lock());
+            Ok(CallRollupOutcome::Complete {
+                builder: std::mem::replace(&mut *builder.lock(), CallRollupBuilder::new(0)),
+                partners: partners.blocks.into_values().collect(),
+                has_endless_trace: partners.has_endless_trace,
+            })
+        }
         _ => Ok(CallRollupOutcome::HugeTrace(incomplete_blocks)),
     }
 }
@@ -57,7 +77,7 @@ pub(in crate::leaf::aggregate) fn calls_of_traces(
 ) -> Result<Option<HashMap<BlockKey, Vec<RollupRow>>>, StorageError> {
     let sink = CallSink::Rows(Mutex::default());
     let graph = Arc::new(RunningGraphQuery::new(query, &ServiceGraphQuery::details(), sink)?);
-    let mut sources = BatchSource::all(search);
+    let mut sources = BatchSource::all(query, search);
     sources.retain(|source| is_included(source.block.as_deref()));
     for source in &mut sources {
         let Some(block) = (source.block.as_ref()).filter(|block| targets.contains((block.day, block.location))) else {

@@ -39,9 +39,9 @@ use crate::leaf::fanout::map_in_parallel;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::weights::RowWeight;
 use cache::{CachedCalls, CallCacheKeys};
-use common_model::date::Date;
 use common_plan::query::AggregateGroups;
 use common_plan::query::graph::ServiceGraphQuery;
+use for_rollups::RollupPartners;
 pub(super) use for_rollups::{CallRollupOutcome, calls_of_traces, roll_up_calls};
 use hashbrown::{HashMap, HashSet};
 use hidden_calls::HiddenCalls;
@@ -50,7 +50,7 @@ pub(in crate::leaf) use rootless::rootless_traces;
 pub(super) use spans::for_each_int;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::{BlockId, BlockLocation, StoredBlock};
+use vtstorage_format::block::{BlockLocation, StoredBlock};
 use vtstorage_format::rollup::{BlockKey, RollupRow};
 
 /// Number of traces processed between two yields to other queries.
@@ -90,8 +90,7 @@ enum CallSink {
     Totals(Mutex<Option<GroupAccumulator>>),
     Rollup {
         builder: Mutex<CallRollupBuilder>,
-        /// The blocks with spans of the same traces.
-        partners: Mutex<HashMap<(Date, BlockId), Arc<StoredBlock>>>,
+        partners: Mutex<RollupPartners>,
     },
     /// The rows that a rollup would have, by block.
     Rows(Mutex<HashMap<BlockKey, Vec<RollupRow>>>),

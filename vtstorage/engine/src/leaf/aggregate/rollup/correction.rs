@@ -1,6 +1,7 @@
 //! Applies the corrections that [late spans](super::late_spans) make to rollups of calls.
 
-use super::late_spans::{LateEffect, LateSpans, late_effects};
+use super::late_spans::{LateChange, LateEffect, LateSpans, late_effects};
+use super::surroundings::surroundings;
 use super::validity::{BlockResolver, block_versions, valid_rollups};
 use crate::leaf::CorruptionFlag;
 use crate::leaf::query::LeafQuery;
@@ -9,7 +10,7 @@ use metrics::counter;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::{BlockId, StoredBlock};
+use vtstorage_format::block::BlockId;
 use vtstorage_format::rollup::{
     MergeLimits, RollupCorrection, RollupHeader, RollupKind, RollupScope, TraceContext, merge_rollups,
 };
@@ -77,25 +78,17 @@ impl CorrectionPass {
             let result = match effects.get(&rollup.number) {
                 None => continue,
                 Some(LateEffect::Outdated) => "outdated",
-                Some(LateEffect::Corrected { correction, partners }) => {
-                    match self.replace(query, rollup, correction, partners) {
-                        Err(error) if error.is_corruption() => "outdated",
-                        replaced => replaced.map(|()| "corrected")?,
-                    }
-                }
+                Some(LateEffect::Corrected(change)) => match self.replace(query, rollup, change) {
+                    Err(error) if error.is_corruption() => "outdated",
+                    replaced => replaced.map(|()| "corrected")?,
+                },
             };
             counter!("vt_rollup_corrections_total", "result" => result).increment(1);
         }
         Ok(effects.into_keys().collect())
     }
 
-    fn replace(
-        &self,
-        query: &LeafQuery,
-        rollup: &Rollup,
-        correction: &RollupCorrection,
-        new_partners: &[Arc<StoredBlock>],
-    ) -> Result<(), StorageError> {
+    fn replace(&self, query: &LeafQuery, rollup: &Rollup, change: &LateChange) -> Result<(), StorageError> {
         let resolver = BlockResolver::new(query);
         let mut scope = rollup.scope.clone();
         let known = (scope.context.as_ref()).and_then(|context| resolver.find_all(&context.partners));
@@ -103,14 +96,15 @@ impl CorrectionPass {
             // They were merged after the view was taken.
             return Ok(());
         };
-        partners.extend_from_slice(new_partners);
+        partners.extend_from_slice(&change.partners);
         partners.retain(|partner| !scope.blocks.keys().contains((partner.day, partner.location)));
         scope.context = Some(TraceContext {
             partners: block_versions(query, &partners),
             first_unseen_block: self.first_unseen_block,
-            surroundings: resolver.surroundings(&scope, &partners),
+            surroundings: surroundings(query, &scope, &partners),
+            has_endless_trace: scope.has_endless_trace() || change.has_endless_trace,
         });
-        let (header, file) = corrected_rollup(query, &self.store, rollup, correction, scope)?;
+        let (header, file) = corrected_rollup(query, &self.store, rollup, &change.correction, scope)?;
         if header.contents.is_none() {
             return Ok(());
         }

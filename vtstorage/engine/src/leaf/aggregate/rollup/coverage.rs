@@ -76,7 +76,6 @@ pub(super) struct UncountedRows {
 pub(in crate::leaf::aggregate) struct RollupCoverage {
     /// A tree that has counted all its rows of a block has no entry.
     partial: HashMap<(Date, BlockId), Vec<UncountedRows>>,
-    pub(super) has_used_rollups: bool,
 }
 
 impl RemainingRows {
@@ -115,10 +114,6 @@ impl RollupCoverage {
         if parts.len() == part_count && parts.iter().all(|rows| rows.remaining.is_none()) {
             self.partial.remove(&key);
         }
-    }
-
-    pub(in crate::leaf::aggregate) fn is_empty(&self) -> bool {
-        !self.has_used_rollups
     }
 
     /// True if some rows of a block to scan were counted from a rollup.

@@ -9,6 +9,7 @@ use super::read::{self, LoadedRollup};
 use super::validity::BlockResolver;
 use crate::leaf::aggregate::accumulator::GroupAccumulator;
 use crate::leaf::fanout::map_in_parallel;
+use crate::leaf::fragments::report_endless_trace;
 use crate::leaf::query::LeafQuery;
 use crate::store::{RollupNode, RollupStore};
 use common_model::time::TimeRange;
@@ -100,8 +101,8 @@ pub(in crate::leaf::aggregate) fn add_rollups(
         let mut effects = late_effects(query, rollups, &index, LateSpans::All)?;
         finished.extend(
             usable.extract_if(.., |request| match effects.remove(&request.node.rollup.number) {
-                Some(LateEffect::Corrected { correction, .. }) => {
-                    request.correction = Some(correction);
+                Some(LateEffect::Corrected(change)) => {
+                    request.correction = Some(change.correction).filter(|correction| !correction.is_empty());
                     false
                 }
                 Some(LateEffect::Outdated) => true,
@@ -110,7 +111,9 @@ pub(in crate::leaf::aggregate) fn add_rollups(
         );
         finished.extend(add_in_parallel(query, store, &plan, usable, total)?);
         for request in finished {
-            coverage.has_used_rollups |= request.rows.remaining.is_some();
+            if request.rows.remaining.is_some() && request.node.rollup.scope.has_endless_trace() {
+                report_endless_trace(query);
+            }
             if !request.wants(query, request.node.rollup.scope.starts) {
                 continue;
             }

@@ -1,13 +1,16 @@
 //! Finds how spans that arrived after the build of a rollup of calls change it. Such a span changes no existing block,
 //! but it can complete a call: it may be the parent of a span in the rollup, or the server span for one of its clients.
 //!
-//! The traces that have late spans are joined twice, with and without these. The difference corrects the rollup, and
-//! is usually empty. The background job stores the corrections for new blocks, and queries compute the rest.
+//! Every trace of the spans that a rollup has not seen is searched for in its blocks. Those that are found are joined
+//! twice, with and without the late spans. The difference corrects the rollup, and is usually empty. The background
+//! job stores the corrections for new blocks, and queries compute the rest.
+//!
+//! The job checks a block only once. So it also searches the epochs outside the extent, and records their blocks as
+//! partners. The rollup is then invalid for any extent that includes them.
 
 use crate::leaf::aggregate::graph::calls_of_traces;
 use crate::leaf::fanout::map_in_parallel;
-use crate::leaf::filter::FieldBound;
-use crate::leaf::fragments::{FoundTraces, FragmentSearch, WantedTraces, blocks_per_search, with_margin};
+use crate::leaf::fragments::{FragmentSearch, WantedTraces, blocks_per_search, with_margin};
 use crate::leaf::query::LeafQuery;
 use crate::store::{Rollup, RollupIndex};
 use common_cluster::SlotSet;
@@ -16,7 +19,7 @@ use common_model::span::sampling::SamplingRules;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{PlanOptions, QueryError};
 use common_plan::query::graph::ServiceGraphQuery;
-use common_plan::query::{QueryPlan, QueryShape, SpanField, SpanFilter};
+use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
 use hashbrown::HashSet;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,11 +27,9 @@ use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, BlockLocation, StoredBlock};
 use vtstorage_format::rollup::{BlockBitmap, BlockKey, RollupCorrection, RollupRow};
 
-/// Up to this many late traces of a block, or of the heads, are looked up in the index. More are searched for only in
-/// the rollups that are close to them in time.
-const MAX_LOOKUPS: usize = 1_024;
-
-/// A rollup is built again if more than one in this many of its traces has late spans, and more than [`MAX_LOOKUPS`].
+/// If a rollup has more late traces than this, and they are more than one in so many of its traces, it is cheaper to
+/// build it again than to correct it.
+const MAX_FEW_LATE_TRACES: usize = 1_024;
 const TRACES_PER_LATE_TRACE: usize = 4;
 
 /// Number of traces that are joined at a time. Their calls are held as single rows.
@@ -41,11 +42,15 @@ const MEMORY_PURPOSE: &str = "correcting rollups for late spans";
 pub(super) enum LateEffect {
     /// It must not be used.
     Outdated,
-    Corrected {
-        correction: RollupCorrection,
-        /// The blocks with the other spans of the changed traces.
-        partners: Vec<Arc<StoredBlock>>,
-    },
+    Corrected(LateChange),
+}
+
+#[derive(Default)]
+pub(super) struct LateChange {
+    pub(super) correction: RollupCorrection,
+    /// The blocks with the other spans of the changed traces.
+    pub(super) partners: Vec<Arc<StoredBlock>>,
+    pub(super) has_endless_trace: bool,
 }
 
 /// By the number of the rollup.
@@ -81,8 +86,13 @@ pub(super) fn late_effects(
         let Some(first_unseen_block) = first_unseen(rollups[0]) else {
             continue;
         };
+        let query = query_like_build(query, rollups[0])?;
         let check = LateSpanCheck {
-            query: query_like_build(query, rollups[0])?,
+            searched: match late_spans {
+                LateSpans::All => query.clone(),
+                LateSpans::Before(_) => Arc::new(query.with_all_epochs()?),
+            },
+            query,
             index,
             rollups,
             counted_blocks: blocks_of_all(rollups),
@@ -132,9 +142,21 @@ fn blocks_of_all(rollups: &[&Rollup]) -> BlockBitmap {
     blocks
 }
 
+/// Returns `None` if the rollup is outdated.
+fn change_of<'e>(effects: &'e mut LateEffects, rollup: &Rollup) -> Option<&'e mut LateChange> {
+    let unchanged = || LateEffect::Corrected(LateChange::default());
+    match effects.entry(rollup.number).or_insert_with(unchanged) {
+        LateEffect::Corrected(change) => Some(change),
+        LateEffect::Outdated => None,
+    }
+}
+
 /// The check of some rollups of the same slots that have seen the same blocks.
 struct LateSpanCheck<'i> {
+    /// Sees the spans that count for calls.
     query: Arc<LeafQuery>,
+    /// Sees the spans that are searched for.
+    searched: Arc<LeafQuery>,
     index: &'i RollupIndex,
     rollups: &'i [&'i Rollup],
     counted_blocks: BlockBitmap,
@@ -142,34 +164,24 @@ struct LateSpanCheck<'i> {
     late_spans: LateSpans,
 }
 
-/// A block of a rollup, and its traces that have late spans.
-type TouchedBlock = (Arc<StoredBlock>, Vec<TraceId>);
-
-/// The traces of a new block, or of the heads, that may have spans in a rollup.
-struct LateTraces {
-    traces: WantedTraces,
-    /// The start times of the spans that they are usually related to. A long span has children until it ends.
-    reach: TimeRange,
-}
-
-impl LateTraces {
-    fn new(traces: WantedTraces, max_duration: u64) -> Self {
-        let last_end = UnixNanos(traces.starts.end.0.saturating_add(max_duration));
-        let reach = with_margin(TimeRange::new(traces.starts.start, last_end));
-        Self { traces, reach }
-    }
+/// The traces that late spans share with the rollups.
+#[derive(Default)]
+struct TouchedTraces {
+    by_block: Vec<(BlockKey, Vec<TraceId>)>,
+    /// When the late spans start.
+    starts: Vec<TimeRange>,
 }
 
 impl LateSpanCheck<'_> {
     fn run(&self) -> Result<LateEffects, StorageError> {
         let new_blocks = self.new_blocks();
         let mut effects = LateEffects::new();
-        let touched = self.touched_traces(&new_blocks)?;
+        let touched = self.touched_traces(&new_blocks, &mut effects)?;
         let mut correctable = Vec::new();
         let mut traces = Vec::new();
         for rollup in self.rollups {
             let of_blocks = rollup.scope.blocks.keys();
-            let of_rollup = touched.iter().filter(|(block, _)| of_blocks.contains(key_of(block)));
+            let of_rollup = touched.by_block.iter().filter(|(key, _)| of_blocks.contains(*key));
             let of_rollup: Vec<TraceId> = of_rollup.flat_map(|(_, traces)| traces).copied().collect();
             if is_partner_replaced(self.index, rollup, &new_blocks) || self.are_too_many(rollup, of_rollup.len()) {
                 effects.insert(rollup.number, LateEffect::Outdated);
@@ -178,12 +190,14 @@ impl LateSpanCheck<'_> {
                 traces.extend(of_rollup);
             }
         }
-        let starts = touched.iter().map(|(block, _)| block.summary.starts());
-        let window = starts.reduce(TimeRange::hull).map_or(TimeRange::ALL, with_margin);
+        let starts = touched.starts.into_iter().reduce(TimeRange::hull);
+        let near = starts.map_or(TimeRange::ALL, with_margin);
         traces.sort_by_cached_key(|id| (id.hash(), *id));
         traces.dedup();
         for traces in traces.chunks(TRACES_PER_JOIN) {
-            self.compare_calls(&correctable, traces, window, &mut effects)?;
+            let search = FragmentSearch::look_up(&self.searched, traces, near)?;
+            self.mark_endless_traces(&search, &mut effects);
+            self.compare_calls(&correctable, &search, &mut effects)?;
         }
         Ok(effects)
     }
@@ -206,7 +220,7 @@ impl LateSpanCheck<'_> {
 
     /// Returns the tenant's unseen blocks, by descending latest start.
     fn new_blocks(&self) -> Vec<Arc<StoredBlock>> {
-        let query = &self.query;
+        let query = &self.searched;
         let mut found = Vec::new();
         for partition in query.view.partitions() {
             let first_new = (partition.blocks).partition_point(|block| block.id < self.first_unseen_block);
@@ -220,7 +234,7 @@ impl LateSpanCheck<'_> {
 
     fn are_too_many(&self, rollup: &Rollup, late_traces: usize) -> bool {
         let traces = || self.blocks_of(rollup).map(|block| block.summary.traces as usize);
-        late_traces > MAX_LOOKUPS && late_traces * TRACES_PER_LATE_TRACE > traces().sum()
+        late_traces > MAX_FEW_LATE_TRACES && late_traces * TRACES_PER_LATE_TRACE > traces().sum()
     }
 
     fn blocks_of<'r>(&'r self, rollup: &'r Rollup) -> impl Iterator<Item = &'r Arc<StoredBlock>> {
@@ -228,135 +242,109 @@ impl LateSpanCheck<'_> {
         blocks.filter(|block| rollup.scope.blocks.keys().contains(key_of(block)))
     }
 
-    /// Returns the blocks of the rollups that share traces with late spans.
-    fn touched_traces(&self, new_blocks: &[Arc<StoredBlock>]) -> Result<Vec<TouchedBlock>, StorageError> {
-        let query = &self.query;
-        let mut touched = Vec::new();
-        // Spans that start later are not expected to be children of those in the rollups.
-        let Some(horizon) = self
-            .rollups
-            .iter()
-            .map(|rollup| with_margin(rollup.scope.starts).end)
-            .max()
-        else {
-            return Ok(touched);
-        };
-        let mut sources = Vec::new();
-        if self.is_late(None) {
-            let traces = WantedTraces::in_heads(query, TimeRange::new(UnixNanos(0), horizon));
-            let max_duration = query.heads().map(|head| head.max_duration).max();
-            sources.extend(traces.map(|traces| LateTraces::new(traces, max_duration.unwrap_or_default())));
-        }
+    fn touched_traces(
+        &self,
+        new_blocks: &[Arc<StoredBlock>],
+        effects: &mut LateEffects,
+    ) -> Result<TouchedTraces, StorageError> {
+        let query = &self.searched;
+        let mut touched = TouchedTraces::default();
+        let mut heads = (self
+            .is_late(None)
+            .then(|| WantedTraces::in_heads(query, TimeRange::ALL)))
+        .flatten();
         let mut late_blocks = new_blocks.to_vec();
-        late_blocks.retain(|block| block.summary.min_start <= horizon.0 && self.is_late(Some(block)));
+        late_blocks.retain(|block| self.is_late(Some(block)));
         for blocks in blocks_per_search(query, &late_blocks) {
             let shared = query.clone();
-            let found = map_in_parallel(query, blocks.to_vec(), move |block| {
-                late_traces_of_block(&shared, &block, horizon)
-            })?;
-            sources.extend(found.into_iter().flatten());
-            self.search_rollups(&std::mem::take(&mut sources), &mut touched)?;
+            let late = map_in_parallel(query, blocks.to_vec(), move |block| traces_of_block(&shared, &block))?;
+            let late = Vec::from_iter(late.into_iter().chain([heads.take()]).flatten());
+            self.search_rollups(&late, &mut touched, effects)?;
         }
-        self.search_rollups(&sources, &mut touched)?;
+        self.search_rollups(heads.as_slice(), &mut touched, effects)?;
         Ok(touched)
     }
 
-    /// Adds the blocks of the rollups that have traces of `sources` to `touched`.
-    fn search_rollups(&self, sources: &[LateTraces], touched: &mut Vec<TouchedBlock>) -> Result<(), StorageError> {
-        let query = &self.query;
-        let mut blocks = Vec::new();
-        let mut windows = Vec::new();
-        for LateTraces { traces, reach } in sources {
-            let reach = self.extend_to_whole_rollups(*reach);
-            let looked_up = if traces.all.ids.len() <= MAX_LOOKUPS {
-                &traces.all.ids
-            } else {
-                windows.push(reach);
-                &traces.early
-            };
-            let since = if traces.early.is_empty() {
-                reach.start
-            } else {
-                UnixNanos(0)
-            };
-            // A parent can have children at any later time, for example after a message has waited in a queue.
-            if !looked_up.is_empty() {
-                let later = TimeRange::new(since, UnixNanos::MAX);
-                let hashes: Vec<u64> = looked_up.iter().map(TraceId::hash).collect();
-                let found = (query.index).blocks_of_traces_within(&query.view, query.tenant(), &hashes, later)?;
-                blocks.extend(
-                    found
-                        .into_iter()
-                        .flatten()
-                        .filter(|block| block.summary.max_start >= since.0),
-                );
-            }
-        }
-        for window in TimeRange::disjoint_union(windows) {
-            blocks.extend(query.view.blocks_overlapping(query.tenant(), window));
-        }
-        blocks.retain(|block| self.counted_blocks.contains(key_of(block)));
-        if blocks.is_empty() {
+    /// Adds those of the `late` traces to `touched` that are in blocks of the rollups.
+    fn search_rollups(
+        &self,
+        late: &[WantedTraces],
+        touched: &mut TouchedTraces,
+        effects: &mut LateEffects,
+    ) -> Result<(), StorageError> {
+        if late.is_empty() {
             return Ok(());
         }
-        let late = sources.iter().map(|source| source.traces.all.clone());
-        let mut search = FragmentSearch::in_blocks_only(query, late.collect())?;
-        search.search_blocks(blocks)?;
-        for found in search.blocks.values() {
+        let ranges = TimeRange::disjoint_union(self.rollups.iter().map(|rollup| rollup.scope.starts).collect());
+        let is_counted = |block: &StoredBlock| self.counted_blocks.contains(key_of(block));
+        let search = FragmentSearch::in_ranges(&self.searched, &Vec::from_iter(late), &ranges, is_counted)?;
+        self.mark_endless_traces(&search, effects);
+        for found in search.blocks.values().filter(|found| is_counted(&found.block)) {
             let traces = found.fragments.iter().map(|fragment| search.traces.id(fragment.trace));
-            (query.context).reserve(found.fragments.len() * size_of::<TraceId>(), MEMORY_PURPOSE)?;
-            touched.push((found.block.clone(), traces.collect()));
+            (self.query.context).reserve(found.fragments.len() * size_of::<TraceId>(), MEMORY_PURPOSE)?;
+            touched.by_block.push((key_of(&found.block), traces.collect()));
         }
+        touched.starts.extend(late.iter().map(|traces| traces.starts));
         Ok(())
     }
 
-    /// Extends a time range to cover each rollup that it overlaps. Any span of these may be related to a late one.
-    fn extend_to_whole_rollups(&self, range: TimeRange) -> TimeRange {
-        let starts = self.rollups.iter().map(|rollup| rollup.scope.starts);
-        let overlapping = starts.filter(|starts| starts.overlaps(range.start, range.end));
-        overlapping.fold(range, TimeRange::hull)
+    /// A rollup may lack the changes to a trace of which the search has read only a part.
+    fn mark_endless_traces(&self, search: &FragmentSearch, effects: &mut LateEffects) {
+        let blocks: BlockBitmap = search.endless_blocks.iter().map(|block| key_of(block)).collect();
+        for rollup in self.rollups.iter().filter(|rollup| !rollup.scope.has_endless_trace()) {
+            if rollup.scope.blocks.keys().count_shared(&blocks) > 0
+                && let Some(change) = change_of(effects, rollup)
+            {
+                change.has_endless_trace = true;
+            }
+        }
     }
 
-    /// Adds the changes to the calls of some traces to the effects on `rollups`.
+    /// Adds the changes to the calls of the traces of `search` to the effects on `rollups`.
     fn compare_calls(
         &self,
         rollups: &[&Rollup],
-        traces: &[TraceId],
-        window: TimeRange,
+        search: &FragmentSearch,
         effects: &mut LateEffects,
     ) -> Result<(), StorageError> {
         let query = &self.query;
-        let mut search = FragmentSearch::new(query, FoundTraces::anywhere(traces))?;
-        search.look_up(&Vec::from_iter(0..search.traces.len()), window)?;
         let targets = blocks_of_all(rollups);
-
         let is_seen = |block: Option<&StoredBlock>| block.is_some_and(|block| !self.is_unseen(block));
-        let before = calls_of_traces(query, &search, &targets, is_seen)?;
-        let after = calls_of_traces(query, &search, &targets, |block| is_seen(block) || self.is_late(block))?;
+        let is_checked = |block: Option<&StoredBlock>| is_seen(block) || self.is_late(block);
+        let before = calls_of_traces(query, search, &targets, is_seen)?;
+        let after = calls_of_traces(query, search, &targets, is_checked)?;
         let (Some(mut before), Some(after)) = (before, after) else {
             effects.extend(rollups.iter().map(|rollup| (rollup.number, LateEffect::Outdated)));
             return Ok(());
         };
+        let with_hidden_spans = self.blocks_of_traces_outside_extent(search);
         for (key, after) in after {
-            let change = RollupCorrection::between(before.remove(&key).unwrap_or_default(), after);
-            if change.is_empty() {
+            let correction = RollupCorrection::between(before.remove(&key).unwrap_or_default(), after);
+            if correction.is_empty() && !with_hidden_spans.contains(key) {
                 continue;
             }
-            let mut new_partners = blocks_with_same_traces(&search, key);
-            new_partners.retain(|block| is_seen(Some(block)) || self.is_late(Some(block)));
+            let mut partners = blocks_with_any(search, &traces_in(search, |block, _| key_of(block) == key));
+            partners.retain(|block| is_checked(Some(block)));
             for rollup in rollups.iter().filter(|rollup| rollup.scope.blocks.keys().contains(key)) {
-                (query.context).reserve(change.rows().map(RollupRow::memory_bytes).sum(), MEMORY_PURPOSE)?;
-                let effect = effects.entry(rollup.number).or_insert_with(|| LateEffect::Corrected {
-                    correction: RollupCorrection::default(),
-                    partners: Vec::new(),
-                });
-                if let LateEffect::Corrected { correction, partners } = effect {
-                    correction.extend(&change);
-                    partners.extend_from_slice(&new_partners);
+                (query.context).reserve(correction.rows().map(RollupRow::memory_bytes).sum(), MEMORY_PURPOSE)?;
+                if let Some(change) = change_of(effects, rollup) {
+                    change.correction.extend(&correction);
+                    change.partners.extend_from_slice(&partners);
                 }
             }
         }
         Ok(())
+    }
+
+    /// Returns all blocks of the traces that have spans outside the extent.
+    fn blocks_of_traces_outside_extent(&self, search: &FragmentSearch) -> BlockBitmap {
+        let hidden = traces_in(search, |block, trace| {
+            !self.query.is_in_extent(block.epoch(), search.traces.hash(trace))
+        });
+        blocks_with_any(search, &hidden)
+            .iter()
+            .map(|block| key_of(block))
+            .collect()
     }
 }
 
@@ -368,30 +356,25 @@ fn is_partner_replaced(index: &RollupIndex, rollup: &Rollup, new_blocks: &[Arc<S
     contexts.any(|context| (new_blocks.iter()).any(|block| context.partners.keys().contains(key_of(block))))
 }
 
-fn blocks_with_same_traces(search: &FragmentSearch, key: BlockKey) -> Vec<Arc<StoredBlock>> {
-    let own = search.blocks.values().filter(|found| key_of(&found.block) == key);
-    let traces: HashSet<u32> = (own.flat_map(|found| &found.fragments).map(|fragment| fragment.trace)).collect();
-    let others = (search.blocks.values())
-        .filter(|found| found.fragments.iter().any(|fragment| traces.contains(&fragment.trace)));
-    others.map(|found| found.block.clone()).collect()
+/// Returns the numbers of the traces that have a selected fragment.
+fn traces_in(search: &FragmentSearch, is_selected: impl Fn(&StoredBlock, u32) -> bool) -> HashSet<u32> {
+    let mut selected = HashSet::new();
+    for found in search.blocks.values() {
+        let traces = found.fragments.iter().map(|fragment| fragment.trace);
+        selected.extend(traces.filter(|trace| is_selected(&found.block, *trace)));
+    }
+    selected
 }
 
-/// Returns the traces in the extent with a span that starts by `horizon`.
-fn late_traces_of_block(
-    query: &LeafQuery,
-    block: &Arc<StoredBlock>,
-    horizon: UnixNanos,
-) -> Result<Option<LateTraces>, StorageError> {
-    let is_late = FieldBound {
-        field: SpanField::Start,
-        min: 0,
-        max: horizon.0,
-    };
-    query.read_block(block, |source| {
-        let Some(rows) = query.filter.select(source, query.tenant(), &[is_late])? else {
-            return Ok(None);
-        };
-        let traces = WantedTraces::in_block(block, source, &rows, horizon)?;
-        Ok(traces.map(|traces| LateTraces::new(traces, block.summary.max_duration)))
+fn blocks_with_any(search: &FragmentSearch, traces: &HashSet<u32>) -> Vec<Arc<StoredBlock>> {
+    let blocks = (search.blocks.values())
+        .filter(|found| found.fragments.iter().any(|fragment| traces.contains(&fragment.trace)));
+    blocks.map(|found| found.block.clone()).collect()
+}
+
+fn traces_of_block(query: &LeafQuery, block: &Arc<StoredBlock>) -> Result<Option<WantedTraces>, StorageError> {
+    query.read_block(block, |source| match query.matching_rows(source)? {
+        Some(rows) => WantedTraces::in_block(block, source, &rows, UnixNanos::MAX),
+        None => Ok(None),
     })
 }

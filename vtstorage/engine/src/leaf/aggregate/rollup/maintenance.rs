@@ -4,12 +4,13 @@
 use super::correction::CorrectionPass;
 use super::merge::RollupMerge;
 use super::search::{BuildInputs, BuildTask, UncoveredBlock, WorkSearch, scan_cost_in_spans};
+use super::surroundings::surroundings;
 use super::validity::{BlockResolver, block_versions};
 use super::{CallRollupBuilder, budget, errors, spans};
 use crate::leaf::aggregate::graph::{self, CallRollupOutcome};
 use crate::leaf::query::LeafQuery;
 use crate::leaf::{ColdPartitions, CorruptionFlag};
-use crate::store::{BuildTicket, Engine, RollupStore, background};
+use crate::store::{BuildTicket, Engine, RollupStore, SeenDays, background};
 use common_base::memory::MemoryConsumer;
 use common_cluster::{Extent, SlotSet};
 use common_macros::boxed_async;
@@ -287,7 +288,7 @@ impl RollupMaintenance {
     /// Runs `work` with a query that sees what a client's query for this range would see.
     async fn with_query<T: Send + 'static>(
         &self,
-        tenant: TenantId,
+        (tenant, kind): (TenantId, RollupKind),
         extent: Extent,
         range: TimeRange,
         sources: &dyn RollupSources,
@@ -306,17 +307,26 @@ impl RollupMaintenance {
                 ..PlanOptions::default()
             });
         let _cancel_guard = context.cancel_on_drop();
+        // Before and after, because a partition may enter or leave the trash while the view is taken.
+        let first_day = self.engine.tenant_first_day(tenant);
         let cold = sources.cold_partitions(&plan, &extent, &context).await?;
         let (view, _) = self.engine.tenant_view(tenant, range, Some(&extent));
         let index = Arc::new(self.engine.block_finder());
         let corruption = CorruptionFlag::default();
-        let query = LeafQuery::new(plan, context.clone(), view, index, self.pool.clone())?;
+        let seen_days = SeenDays::new(first_day.max(self.engine.tenant_first_day(tenant)), &view);
+        let mut query = LeafQuery::new(plan, context.clone(), view, index.clone(), self.pool.clone())?;
+        query.adjacency = index.adjacency();
+        query.max_trace_duration = index.max_trace_duration();
         let mut query = query.restrict(extent, corruption.clone());
         if let Some(cold) = cold {
             ColdPartitions { pool: None, ..cold }.add_to(&mut query);
         }
+        let store = self.engine.rollups().clone();
         let outcome = self.pool.execute(tenant, &context, move || {
             background::lower_thread_priority();
+            if kind == RollupKind::Calls {
+                store.record_seen_days(tenant, seen_days, &query.view)?;
+            }
             work(query, &corruption)
         });
         Ok(outcome.await??)
@@ -363,7 +373,7 @@ impl RollupMaintenance {
                 search.run(&query)
             };
             let range = TimeRange::new(self.first_day.start(), UnixNanos::MAX);
-            let mut found = self.with_query(tenant, extent, range, sources, run).await?;
+            let mut found = self.with_query((tenant, kind), extent, range, sources, run).await?;
             for number in &found.valid {
                 obsolete.remove(number);
             }
@@ -408,7 +418,7 @@ impl RollupMaintenance {
                     inputs,
                 };
                 let run = move |query: LeafQuery, _: &CorruptionFlag| merge.run(&query);
-                return self.with_query(tenant, extent, day, sources, run).await;
+                return self.with_query((tenant, kind), extent, day, sources, run).await;
             }
         };
         let run_build = |blocks: Vec<BlockVersion>, is_skipped: bool| {
@@ -422,7 +432,7 @@ impl RollupMaintenance {
                 is_skipped,
             };
             let run = move |query: LeafQuery, corruption: &CorruptionFlag| build.run(query, corruption);
-            self.with_query(tenant, extent.clone(), day, sources, run)
+            self.with_query((tenant, kind), extent.clone(), day, sources, run)
         };
         let mut skipped = Vec::new();
         while !blocks.is_empty() {
@@ -512,19 +522,23 @@ impl RollupBuild {
             }
             RollupKind::Calls => {
                 let builder = CallRollupBuilder::new(config.rollups_max_series).with_memory_limit(memory_limit);
-                let (builder, mut partners) = match graph::roll_up_calls(&query, blocks, builder)? {
-                    CallRollupOutcome::Complete { builder, partners } => (builder, partners),
+                let (builder, mut partners, has_endless_trace) = match graph::roll_up_calls(&query, blocks, builder)? {
+                    CallRollupOutcome::Complete {
+                        builder,
+                        partners,
+                        has_endless_trace,
+                    } => (builder, partners, has_endless_trace),
                     CallRollupOutcome::HugeTrace(locations) => {
                         self.blocks.retain(|block| locations.contains(&block.location));
                         return Ok(self.blocks);
                     }
                 };
-                let surroundings = BlockResolver::new(&query).surroundings(&scope, &partners);
                 partners.retain(|partner| !scope.blocks.keys().contains((partner.day, partner.location)));
                 scope.context = Some(TraceContext {
                     partners: block_versions(&query, &partners),
                     first_unseen_block: self.first_unseen_block,
-                    surroundings,
+                    surroundings: surroundings(&query, &scope, &partners),
+                    has_endless_trace,
                 });
                 builder.finish(scope, budget)?
             }

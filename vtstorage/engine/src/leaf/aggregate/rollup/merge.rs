@@ -1,6 +1,7 @@
 //! Merges valid rollups into one whose scope is the union of theirs.
 
 use super::budget;
+use super::surroundings::surroundings;
 use super::validity::{BlockResolver, block_versions, valid_rollups};
 use crate::leaf::query::LeafQuery;
 use crate::store::{BuildTicket, Rollup, RollupStore};
@@ -105,7 +106,8 @@ fn merged_scope(
         partners.retain(|partner| !scope.blocks.keys().contains((partner.day, partner.location)));
         context.partners = block_versions(query, &partners);
         context.first_unseen_block = checked_before;
-        context.surroundings = resolver.surroundings(&scope, &partners);
+        context.surroundings = surroundings(query, &scope, &partners);
+        context.has_endless_trace = inputs.iter().any(|input| input.scope.has_endless_trace());
         scope.context = Some(context);
     }
     Some((scope, blocks))

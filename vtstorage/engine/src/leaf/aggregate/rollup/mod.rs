@@ -7,7 +7,7 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `validity`, `slot_parts`, `hidden_epochs` | Which rollups match a query's view |
+//! | `validity`, `slot_parts`, `surroundings` | Which rollups match a query's view |
 //! | `late_spans`, `correction` | How spans that arrived after a build change a rollup of calls |
 //! | `spans`, `calls`, `errors` | The series of each kind of rollup, and which plans it can answer |
 //! | `plan`, `durations` | A plan in terms of cells and histogram buckets |
@@ -25,7 +25,6 @@ mod descent;
 mod durations;
 mod errors;
 mod evaluate;
-mod hidden_epochs;
 mod late_spans;
 mod maintenance;
 mod merge;
@@ -37,6 +36,7 @@ mod schedule;
 mod search;
 mod slot_parts;
 mod spans;
+mod surroundings;
 #[cfg(test)]
 mod tests;
 mod validity;

@@ -562,5 +562,7 @@ async fn a_build_that_began_before_an_erasure_is_not_stored() {
     let ticket = store.build_ticket();
     store.purge_local(&BTreeMap::new()).unwrap();
     store.publish(ticket, header, &file).unwrap();
-    assert_eq!(std::fs::read_dir(dir.path().join("data/rollups")).unwrap().count(), 0);
+    let files = std::fs::read_dir(dir.path().join("data/rollups")).unwrap();
+    let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
+    assert_eq!(names.filter(|name| name.parse::<u64>().is_ok()).count(), 0);
 }

@@ -1,15 +1,12 @@
 //! Finds the rollups that were computed from exactly the data that a query sees.
 
-use super::hidden_epochs::EpochPeriods;
 use super::slot_parts::divide_slots;
 use super::spans::encode;
-use crate::leaf::fragments::with_margin;
+use super::surroundings::surroundings;
 use crate::leaf::query::LeafQuery;
 use crate::store::{PartitionView, Rollup, RollupForest, RollupIndex, RollupStore, RollupTree, RollupTreeKey};
 use common_cluster::SlotSet;
-use common_model::date::Date;
 use common_model::ids::Epoch;
-use common_model::time::TimeRange;
 use common_plan::schedule::maybe_yield;
 use hashbrown::HashMap;
 use std::cell::OnceCell;
@@ -19,7 +16,7 @@ use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockLocation, StoredBlock};
 use vtstorage_format::rollup::{BlockBitmap, BlockKey, BlockVersion, RollupKind, RollupScope, VersionSet};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
+use xxhash_rust::xxh3::xxh3_128;
 
 /// Returns the valid rollups in the partitions of the query's time range. Each comes before those of lower tiers that
 /// have its blocks. Those of calls may still need a correction for [late spans](super::late_spans).
@@ -40,27 +37,6 @@ pub(super) fn valid_rollups(
     Ok(valid)
 }
 
-/// Returns a hash of the state of the other partitions close to `starts`. It changes when spans appear in them
-/// without a new local block: after a restore from the trash, an undone downsampling or a change in object storage.
-fn adjacent_partitions(query: &LeafQuery, starts: TimeRange) -> u64 {
-    let own_day = starts.start.day();
-    let mut states: Vec<(Date, u64)> = Vec::new();
-    for partition in query.view.partitions_within(with_margin(starts)) {
-        if partition.day == own_day {
-            continue;
-        }
-        for total in partition.blocks.of_tenant(query.tenant()) {
-            let state = total.cold_run.unwrap_or(total.epoch.is_downsampled().into());
-            if !states.contains(&(partition.day, state)) {
-                states.push((partition.day, state));
-            }
-        }
-    }
-    // A sum, because the order of cold blocks differs between processes.
-    let hash = |(day, state): &(Date, u64)| xxh3_64([day.0.into(), *state].map(u64::to_le_bytes).as_flattened());
-    states.iter().map(hash).fold(0, u64::wrapping_add)
-}
-
 pub(super) fn block_version(query: &LeafQuery, block: &StoredBlock) -> BlockVersion {
     let visible = query.view.current_rows_of_block(block);
     BlockVersion::new(block, visible.as_ref().map_or(&[], |rows| rows.words()))
@@ -74,7 +50,7 @@ pub(super) fn block_versions(query: &LeafQuery, blocks: &[Arc<StoredBlock>]) -> 
 pub(super) struct BlockResolver<'q> {
     query: &'q LeafQuery,
     cold: OnceCell<HashMap<BlockLocation, &'q Arc<StoredBlock>>>,
-    epochs: OnceCell<EpochPeriods>,
+    has_seen_all_days: OnceCell<bool>,
 }
 
 impl<'q> BlockResolver<'q> {
@@ -82,7 +58,7 @@ impl<'q> BlockResolver<'q> {
         Self {
             query,
             cold: OnceCell::new(),
-            epochs: OnceCell::new(),
+            has_seen_all_days: OnceCell::new(),
         }
     }
 
@@ -186,8 +162,13 @@ impl<'q> BlockResolver<'q> {
         }
     }
 
-    /// False for a rollup of calls if the other spans that it has seen of its traces have changed.
+    /// False for a rollup of calls if the other spans that it has seen of its traces have changed, or if spans may have
+    /// returned that it could not see.
     pub(super) fn has_same_context(&self, index: &RollupIndex, rollup: &Rollup) -> bool {
+        let has_seen_all_days = || index.has_seen_all_days(self.query.tenant(), &self.query.view);
+        if rollup.scope.context.is_some() && !self.has_seen_all_days.get_or_init(has_seen_all_days) {
+            return false;
+        }
         let earlier = index.earlier_versions(rollup.number).map(Arc::as_ref);
         let mut versions = std::iter::once(rollup).chain(earlier);
         versions.any(|version| version.scope.blocks == rollup.scope.blocks && self.has_context(&version.scope))
@@ -196,14 +177,8 @@ impl<'q> BlockResolver<'q> {
     fn has_context(&self, scope: &RollupScope) -> bool {
         scope.context.as_ref().is_none_or(|context| {
             let partners = self.find_all(&context.partners);
-            partners.is_some_and(|partners| context.surroundings == self.surroundings(scope, &partners))
+            partners.is_some_and(|partners| context.surroundings == surroundings(self.query, scope, &partners))
         })
-    }
-
-    /// Returns a hash of everything besides blocks that the calls of a rollup depend on.
-    pub(super) fn surroundings(&self, scope: &RollupScope, partners: &[Arc<StoredBlock>]) -> u64 {
-        let epochs = self.epochs.get_or_init(|| EpochPeriods::new(self.query));
-        adjacent_partitions(self.query, scope.starts).wrapping_add(epochs.hidden_slots(self.query, scope, partners))
     }
 
     /// Returns `None` if any of the blocks is gone or has changed.
