@@ -3,7 +3,9 @@
 //! Rebalancing takes days, so they do not wait for its end. Each node processes the history entries that it holds, and
 //! each slot needs one node that holds all of them. The spans of an old partition are normally within one entry, so a
 //! node with only some entries has either all spans of the slot or none. If it has none, it does not report the slot.
-//! In any other case the reports differ, and the next attempt waits until that slot is rebalanced.
+//! In any other case the reports differ, and the next attempt waits until that slot is rebalanced. That also
+//! merges a span with records in two entries. If two entries have the same replicas, no report would reveal such a span,
+//! so their slot is rebalanced first.
 
 use crate::{
     ClusterState, FeatureLevel, MemberState, NodeId, Placement, PlacementEntry, Slot, SlotSet, UnsettledReplicas,
@@ -31,6 +33,13 @@ impl Placement {
     /// True if no node holds all entries of the slot.
     pub(crate) fn is_scattered(&self, slot: Slot) -> bool {
         self.is_misplaced(slot) && !self.owners(slot).iter().any(|owner| self.is_complete_on(slot, *owner))
+    }
+
+    /// True if two entries of the slot have the same replicas.
+    fn has_equal_entries(&self, slot: Slot) -> bool {
+        let mut seen = BTreeSet::new();
+        let mut entries = self.history(slot).iter();
+        entries.any(|entry| !seen.insert(BTreeSet::from_iter(&entry.replicas)))
     }
 
     /// True if the replicas of some entry differ from the owners of the slot.
@@ -81,7 +90,8 @@ impl ClusterState {
     /// True if no partition can be downsampled or tiered until this slot is rebalanced.
     pub(crate) fn blocks_lifecycle(&self, slot: Slot) -> bool {
         let differs = self.downsampling.differing_slots.contains(slot) || self.tiering.differing.contains(slot);
-        self.placement.is_scattered(slot) || (differs && self.placement.is_misplaced(slot))
+        let hides_duplicates = || self.level >= FeatureLevel::ACCESS && self.placement.has_equal_entries(slot);
+        self.placement.is_scattered(slot) || (self.placement.is_misplaced(slot) && (differs || hides_duplicates()))
     }
 
     /// True if some entry has too few replicas, or has one on a node that is being replaced.
@@ -96,5 +106,25 @@ impl ClusterState {
         let is_short =
             |entry: &PlacementEntry| entry.replicas.len() < owners.len() || entry.replicas.iter().any(is_replaced);
         self.placement.history(slot).iter().any(is_short)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::state_after_join;
+    use common_model::ids::Epoch;
+
+    #[test]
+    fn a_slot_that_returns_to_its_former_owners_is_rebalanced_first() {
+        let mut state = state_after_join(3, 4);
+        assert!(state.settled_holders().is_ok());
+        let mut histories = state.placement.slots.iter_mut();
+        let history = histories.find(|history| history.len() > 1).unwrap();
+        history.push(PlacementEntry {
+            from: Epoch(state.epoch.0 + 1),
+            ..history[0].clone()
+        });
+        assert_eq!(state.settled_holders(), Err(UnsettledReplicas::Rebalancing));
     }
 }

@@ -1,7 +1,8 @@
 //! Merges the spans that a cold partition received while it was reopened, as a step of a rewrite job.
 //!
 //! The result has each span once. Of a record with a downsampling weight and one without, the latter is kept: it comes
-//! from a full copy, which also has the spans that the weight represented.
+//! from a full copy, which also has the spans that the weight represented. A finished or failed record replaces an
+//! earlier state of its span.
 
 use super::rewrite::RewriteJob;
 use super::{TieringError, to_cold_run, to_stored_run};
@@ -32,23 +33,10 @@ impl RewriteJob<'_> {
         Ok(())
     }
 
-    /// Returns runs with the spans of `existing` and `added`. Existing runs change only where they lose weighted spans.
-    async fn add_run(
-        &self,
-        day: Date,
-        mut existing: Vec<ColdRun>,
-        added: ColdRun,
-    ) -> Result<Vec<ColdRun>, TieringError> {
+    /// Returns runs with the spans of `existing` and `added`. Existing runs lose the records that `added` replaces.
+    async fn add_run(&self, day: Date, existing: Vec<ColdRun>, added: ColdRun) -> Result<Vec<ColdRun>, TieringError> {
         let existing_stored: Vec<RunDescriptor> = existing.iter().map(|run| to_stored_run(day, run)).collect();
         let added_stored = to_stored_run(day, &added);
-        if self.bucket.infer_sampling(&existing_stored).await?.is_none() {
-            let new_spans = self
-                .bucket
-                .subtract(&added_stored, &existing_stored, &self.writer)
-                .await?;
-            existing.extend(new_spans.map(|run| to_cold_run(run, added.slots)));
-            return Ok(existing);
-        }
         let new_spans = self
             .bucket
             .subtract_unweighted(&added_stored, &existing_stored, &self.writer)

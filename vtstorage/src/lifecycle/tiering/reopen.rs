@@ -136,13 +136,6 @@ fn describe(reopening: PartitionReopening, snapshot: &TieringSnapshot) -> String
                 .to_owned(),
         );
     }
-    // Deduplication does not cross the entries of a slot's history.
-    if snapshot.state.placement.slots.iter().any(|history| history.len() > 1) {
-        sentences.push(
-            "A span that is sent again can count twice, because of unfinished rebalancing or a forced recovery."
-                .to_owned(),
-        );
-    }
     sentences.push(if reopening.pause_until > snapshot.context.today {
         format!(
             "No partition becomes read-only before {} 00:00 UTC. Until then, writable partitions are neither \

@@ -3,7 +3,7 @@
 use super::scan::{ScanSource, StepScanner};
 use crate::leaf::Leaf;
 use crate::store::{DuplicateCandidate, StepFilter};
-use common_cluster::VerificationFindings;
+use common_cluster::{DownsamplingState, VerificationFindings};
 use common_model::date::Date;
 use common_model::ids::Epoch;
 use common_model::time::{TimeRange, UnixNanos};
@@ -27,7 +27,10 @@ impl Leaf<'_> {
         search: DuplicateSearch,
     ) -> Result<VerificationFindings, WriteError> {
         let ranges = match search {
-            DuplicateSearch::FromEpoch(epoch) => shared_times(&StepScanner::readable(self, &filter), &filter, epoch),
+            DuplicateSearch::FromEpoch(epoch) => {
+                let scanner = StepScanner::readable(self, &filter);
+                shared_times(&scanner, &filter, epoch, &self.0.downsampling())
+            }
             DuplicateSearch::Everywhere => vec![filter.starts],
         };
         let mut findings = VerificationFindings::default();
@@ -53,6 +56,7 @@ impl Leaf<'_> {
         let scanner = StepScanner::readable(self, &step);
         let memory = &self.0.replication_memory;
         let max_rows = memory.max_values::<(u64, DuplicateCandidate)>();
+        let downsampling = self.0.downsampling();
         let find = move || {
             let mut rows = scanner.collect_earliest(&mut step, max_rows, |step, source, rows| {
                 scanner.visit(step, source, |span, _| {
@@ -62,7 +66,8 @@ impl Leaf<'_> {
                         span: span.span,
                         start: span.start,
                     };
-                    rows.extend((!span.is_downsampled).then_some((span.start, row)));
+                    let is_compared = is_compared(&downsampling, UnixNanos(span.start).day(), span.is_downsampled);
+                    rows.extend(is_compared.then_some((span.start, row)));
                 })
             })?;
             rows.sort_unstable_by_key(|(_, row)| *row);
@@ -74,8 +79,18 @@ impl Leaf<'_> {
     }
 }
 
+/// False for the rows of a downsampled variant, unless its partition was reopened. They are copies of merged rows.
+fn is_compared(downsampling: &DownsamplingState, day: Date, is_downsampled: bool) -> bool {
+    !is_downsampled || downsampling.reopened.contains_key(&day)
+}
+
 /// Returns the disjoint ranges of start times in which an epoch from `first_epoch` on and an earlier one both have spans.
-fn shared_times(scanner: &StepScanner, filter: &StepFilter, first_epoch: Epoch) -> Vec<TimeRange> {
+fn shared_times(
+    scanner: &StepScanner,
+    filter: &StepFilter,
+    first_epoch: Epoch,
+    downsampling: &DownsamplingState,
+) -> Vec<TimeRange> {
     let mut bounds: BTreeMap<Date, BTreeMap<Epoch, (u64, u64)>> = BTreeMap::new();
     for source in scanner.sources(filter) {
         let (epoch, first, last) = match source {
@@ -84,8 +99,10 @@ fn shared_times(scanner: &StepScanner, filter: &StepFilter, first_epoch: Epoch) 
         };
         let first = UnixNanos(first).max(filter.starts.start);
         let last = UnixNanos(last).min(filter.starts.end);
-        for day in first.day().through(last.day()).filter(|_| !epoch.is_downsampled()) {
-            let known = bounds.entry(day).or_default().entry(epoch).or_insert((u64::MAX, 0));
+        let days = first.day().through(last.day());
+        for day in days.filter(|day| is_compared(downsampling, *day, epoch.is_downsampled())) {
+            let epochs = bounds.entry(day).or_default();
+            let known = epochs.entry(epoch.placement_epoch()).or_insert((u64::MAX, 0));
             *known = (
                 known.0.min(first.max(day.start()).0),
                 known.1.max(last.min(day.end()).0),

@@ -151,12 +151,17 @@ impl SpanDeduplicator {
     }
 }
 
+/// Sorts epochs by the arrival of their spans. In a reopened partition, the downsampled variant is the older one.
+fn arrival_order(epoch: Epoch) -> (Epoch, bool) {
+    (epoch.placement_epoch(), !epoch.is_downsampled())
+}
+
 /// Supersedes all records of one span, except a complete one that is stored under their earliest epoch. If there is no
 /// such record, returns the span to store in their place, and that epoch.
 fn supersede(found: &FoundRecords, mut indices: Vec<usize>, outcome: &mut DedupOutcome) -> Option<(Epoch, Span)> {
     let epoch_at = |index: usize| found.epochs.get(index).copied();
-    // Among equal records, `join` keeps the first. In a reopened partition, the downsampled variant is the older one.
-    indices.sort_by_key(|index| epoch_at(*index).map(|epoch| (epoch.placement_epoch(), !epoch.is_downsampled())));
+    // Among equal records, `join` keeps the first.
+    indices.sort_by_key(|index| epoch_at(*index).map(arrival_order));
     let earliest = epoch_at(*indices.first()?)?;
     outcome.duplicates += indices.len() as u64 - 1;
     let replacement = match merge_records(&found.records, &indices)? {

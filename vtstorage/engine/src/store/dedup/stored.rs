@@ -1,7 +1,7 @@
 //! Joins records of a span that are all stored already. They could not be joined on arrival if their epochs then
 //! belonged to different history entries.
 
-use super::{FoundRecords, RecordLookup, SpanDeduplicator};
+use super::{FoundRecords, RecordLookup, SpanDeduplicator, arrival_order};
 use crate::store::memory::heads::DedupOutcome;
 use crate::store::memory::recent::{CandidateStarts, SpanKey};
 use crate::store::memory::view::HeadBatch;
@@ -42,13 +42,15 @@ impl SpanDeduplicator {
         };
         let slot_for = |span: &Span| Slot::for_trace(span.trace_id, extent.slots);
         let mut found = self.find_candidates(tenant, candidates)?;
-        found.retain(|span, epoch| !epoch.is_downsampled() && extent.slots_at(epoch).contains(slot_for(span)));
-
         let groups = self.epoch_groups.active();
+        found.retain(|span, epoch| {
+            groups.is_verified(span.start.day(), epoch) && extent.slots_at(epoch).contains(slot_for(span))
+        });
+
         let may_join = |a: &usize, b: &usize| groups.may_join(&found.records[*a], found.epochs[*a], found.epochs[*b]);
         let mut merged: BTreeMap<Epoch, Vec<Span>> = BTreeMap::new();
         for mut indices in find_duplicates(&found.records, DedupMode::Complete) {
-            indices.sort_by_key(|index| found.epochs[*index]);
+            indices.sort_by_key(|index| arrival_order(found.epochs[*index]));
             if indices.chunk_by(may_join).count() > 1 {
                 findings.split_duplicates.insert(slot_for(&found.records[indices[0]]));
             }

@@ -64,6 +64,15 @@ impl EpochGroups {
         }
     }
 
+    /// True if verification merges the rows that a partition has under this epoch. A downsampled variant can gain
+    /// duplicates only once it is reopened, and its full variant is then about to be deleted.
+    pub(crate) fn is_verified(&self, day: Date, epoch: Epoch) -> bool {
+        match self.reopened.get(&day) {
+            Some(first) => epoch.is_downsampled() || epoch >= *first,
+            None => !epoch.is_downsampled(),
+        }
+    }
+
     /// True if both epochs are in the same entry of the span's slot, and its partition is writable in the later one.
     fn share_entry(&self, stored: &Span, stored_in: Epoch, arriving_in: Epoch) -> bool {
         if stored_in == arriving_in {

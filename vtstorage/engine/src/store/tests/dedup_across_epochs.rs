@@ -2,12 +2,13 @@
 //! placement history.
 
 use super::Engine;
-use crate::leaf::Leaf;
+use crate::leaf::{DuplicateSearch, Leaf};
 use crate::replicas::ReplicaStore as _;
+use crate::store::StepFilter;
 use crate::store::testing::*;
 use common_cluster::{
-    ClusterState, Extent, ExtentRange, NodeId, Placement, PlacementEntry, ReadOnlyBoundary, ReplicaWrite, RequestPart,
-    Slot, SlotSet,
+    ClusterState, DownsamplingRecord, DownsamplingStage, Extent, ExtentRange, NodeId, Placement, PlacementEntry,
+    ReadOnlyBoundary, ReplicaWrite, RequestPart, Slot, SlotSet,
 };
 use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, TenantId};
@@ -179,6 +180,48 @@ async fn transfer_includes_a_span_merged_across_epochs() {
         target.write_transferred(write, SLOT_COUNT).await.unwrap();
     }
     assert_eq!(visible_spans(&target.view()), [span]);
+}
+
+#[tokio::test]
+async fn verification_merges_an_import_into_a_reopened_downsampled_partition() {
+    let span = complete_span(0);
+    let day = span.start.day();
+    let mut rebalanced = state_with_unchanged_owners();
+    let downsampling = Arc::make_mut(&mut rebalanced.downsampling);
+    let record = DownsamplingRecord {
+        stage: DownsamplingStage::Final,
+        one_in: 1,
+        spans_before: 1,
+        spans_after: 1,
+        epoch: Epoch(1),
+    };
+    downsampling.days.insert(day, record);
+    downsampling.reopened.insert(day, Epoch(2));
+    let mut split = rebalanced.clone();
+    split.version += 1;
+    rebalanced.version += 2;
+    for history in &mut split.placement.slots {
+        history.push(PlacementEntry {
+            from: Epoch(3),
+            ..history[0].clone()
+        });
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    for epoch in [Epoch(1).downsampled(), Epoch(3)] {
+        send(&engine, &split, epoch.0, std::slice::from_ref(&span)).await;
+    }
+    assert_eq!(visible_spans(&engine.view()).len(), 2);
+
+    engine.apply_state(&rebalanced);
+    let search = DuplicateSearch::FromEpoch(Epoch(3));
+    let filter = StepFilter {
+        extent: extent(0, 3),
+        starts: day.time_range(),
+    };
+    let merged = Leaf(&engine).merge_duplicates(filter, search).await;
+    assert_eq!(merged.unwrap().merged_spans, 1);
+    assert_eq!(visible_spans(&engine.view()), [span]);
 }
 
 /// A hint can arrive before the cluster state that contains its epoch, and that epoch may have different owners.

@@ -2,6 +2,7 @@
 
 use super::*;
 use common_cluster::PartitionReopening;
+use common_model::span::StatusCode;
 use common_plan::contract::PlanOptions;
 use vtstorage_engine::store::Failpoint;
 
@@ -98,6 +99,19 @@ async fn cold_partitions_get_their_missing_spans_once_despite_a_crash_and_erased
     import(&store, all_spans(), 2).await;
     end_pause(&store).await;
     store.run_until(is_merged).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn later_records_replace_the_spans_of_a_cold_partition() {
+    let root = tempfile::tempdir().unwrap();
+    let mut store = TieringFixture::with_cold_partitions(root.path()).await;
+    let mut failed: Vec<Span> = all_spans().into_iter().step_by(2).collect();
+    failed.iter_mut().for_each(|span| span.status_code = StatusCode::ERROR);
+    reopen(&store, FIRST_DAY, TODAY + 1).await;
+    import(&store, failed, 1).await;
+    end_pause(&store).await;
+    store.recover_until(is_merged).await;
+    assert_complete(&store).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
