@@ -47,7 +47,7 @@ Output for a cluster:
     added_spans           spans that it copied to a replica that lacked them
     merged_spans          duplicates that it merged
     differing_days        partitions whose replicas still differ
-    slots_with_duplicates slots in which spans count twice until rebalancing has ended
+    slots_with_duplicates slots in which spans are stored twice until rebalancing has ended
     progress              the state of the next one, if that is due or running
   outage                  what would happen if the largest node or zone stayed down:
     without               that node or zone
@@ -77,7 +77,7 @@ Output:
   added_spans            spans that it copied to a replica that lacked them
   merged_spans           duplicates that it merged, counted on each replica
   differing_days         partitions whose replicas still differ
-  slots_with_duplicates  slots with spans that count twice until rebalancing has moved them
+  slots_with_duplicates  slots with spans that are stored twice until rebalancing has moved them
   progress               what the next comparison is doing or waiting for";
 
 pub(crate) const MEMBERS: &str = "\

@@ -48,7 +48,7 @@ pub(crate) fn failure(info: &VerificationInfo) -> Option<&'static str> {
     if !info.differing_days.is_empty() {
         Some("some replicas still differ: see VtReplicasDiffer in docs/runbooks.md")
     } else if info.slots_with_duplicates > 0 {
-        Some("some spans count twice until rebalancing has ended: `vtctl transfers` shows its progress")
+        Some("some spans are stored twice until rebalancing has ended: `vtctl transfers` shows its progress")
     } else {
         None
     }

@@ -1,6 +1,6 @@
 //! Reference evaluation of a query plan over a list of spans.
 
-use super::{aggregate, differences, parts, rows, usage};
+use super::{parts, usage};
 use common_model::ids::TraceId;
 use common_model::span::{Span, SpanKind, Trace};
 use common_plan::contract::{QueryContext, QueryError};
@@ -12,7 +12,7 @@ use common_plan::query::traces::{
 };
 use common_plan::query::{
     AttrLevel, CatalogQuery, QueryPlan, QueryResult, QueryShape, RankedTrace, ScanStats, ServiceOperation, TraceOrder,
-    present_columns,
+    span_results,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,30 +33,12 @@ pub fn evaluate_plan(plan: &QueryPlan, spans: &[Span], context: &QueryContext) -
         QueryShape::Ranking { order, .. } => without_spans(search(plan, *order, spans, context)?),
         QueryShape::Catalog(query) => catalog(query, spans),
         QueryShape::Reserved(reserved) => match *reserved {},
-        QueryShape::Rows(query) => QueryResult::Rows {
-            parts: rows::rows(query, matching(plan, spans)?),
-            stats: scan_stats(spans),
-        },
-        QueryShape::Aggregate(query) if query.groups_by_trace() => QueryResult::Groups {
-            groups: aggregate::groups(query, &matching(plan, spans)?, context)?,
-            stats: scan_stats(spans),
-        },
-        QueryShape::Aggregate(query) => QueryResult::Groups {
-            groups: aggregate::groups(query, &matching_weighted(plan, spans, context)?, context)?,
-            stats: scan_stats(spans),
-        },
-        QueryShape::Differences(query) => QueryResult::Groups {
-            groups: differences::groups(query, None, &matching_weighted(plan, spans, context)?)?,
-            stats: scan_stats(spans),
-        },
-        QueryShape::DifferencesOf(query, only) => QueryResult::Groups {
-            groups: differences::groups(query, Some(only), &matching_weighted(plan, spans, context)?)?,
-            stats: scan_stats(spans),
-        },
-        QueryShape::DifferencesOverTime(query, max_values) => QueryResult::Groups {
-            groups: differences::over_time(query, *max_values, &matching_weighted(plan, spans, context)?)?,
-            stats: scan_stats(spans),
-        },
+        QueryShape::Rows(_)
+        | QueryShape::Aggregate(_)
+        | QueryShape::Columns
+        | QueryShape::Differences(_)
+        | QueryShape::DifferencesOf(..)
+        | QueryShape::DifferencesOverTime(..) => single_spans(plan, spans, context)?,
         QueryShape::ServiceGraph(query) => service_graph(plan, query, spans, &|_| false, context)?,
         QueryShape::Part(query) => parts::evaluate(query, plan.range, spans, &matching(plan, spans)?),
         QueryShape::Restricted(query) => restricted(plan, query, spans, context)?,
@@ -64,7 +46,6 @@ pub fn evaluate_plan(plan: &QueryPlan, spans: &[Span], context: &QueryContext) -
             groups: usage::groups(query, &matching(plan, spans)?),
             stats: scan_stats(spans),
         },
-        QueryShape::Columns => columns(&matching_weighted(plan, spans, context)?, spans),
         QueryShape::SpanGroups(query) => span_groups(plan, query, spans, &|_| true, context)?,
         QueryShape::Summaries(query) => summaries(plan, query, spans, context)?,
     };
@@ -108,32 +89,22 @@ fn matching<'s>(plan: &QueryPlan, spans: &'s [Span]) -> Result<Vec<&'s Span>, Qu
     Ok(spans.iter().filter(|span| matches_plan(plan, &filter, span)).collect())
 }
 
-/// Like `matching`, but repeats each span according to its weight.
-fn matching_weighted<'s>(
-    plan: &QueryPlan,
-    spans: &'s [Span],
-    context: &QueryContext,
-) -> Result<Vec<&'s Span>, QueryError> {
+/// Repeats each matching span according to its weight.
+fn single_spans(plan: &QueryPlan, spans: &[Span], context: &QueryContext) -> Result<QueryResult, QueryError> {
     let mut weighted = Vec::new();
     for span in matching(plan, spans)? {
-        weighted.extend(std::iter::repeat_n(span, context.weigh(span) as usize));
+        let weight = span_results::weight(&plan.shape, span, context);
+        weighted.extend(std::iter::repeat_n(span, weight as usize));
     }
-    Ok(weighted)
+    let mut result = span_results::evaluate(&plan.shape, &weighted, context)?;
+    if let Some(stats) = result.stats_mut() {
+        *stats = scan_stats(spans);
+    }
+    Ok(result)
 }
 
 fn matches_plan(plan: &QueryPlan, filter: &CompiledFilter, span: &Span) -> bool {
     plan.range.contains(span.start) && eval::matches(filter, span)
-}
-
-fn columns(matching: &[&Span], spans: &[Span]) -> QueryResult {
-    let mut counts = BTreeMap::new();
-    for span in matching {
-        present_columns(span, &mut |column| *counts.entry(column).or_default() += 1);
-    }
-    QueryResult::Columns {
-        spans: counts,
-        stats: scan_stats(spans),
-    }
 }
 
 fn search(

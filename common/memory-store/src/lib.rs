@@ -2,11 +2,8 @@
 //! directly from their definition. It is deliberately simple and slow: other stores are compared against it, and the
 //! public APIs are tested on it.
 
-mod aggregate;
-mod differences;
 mod evaluate;
 mod parts;
-mod rows;
 pub mod sampling_fixture;
 mod store;
 mod usage;

@@ -98,10 +98,16 @@ fn a_request_that_is_repeated_across_a_join_counts_once_also_if_history_is_kept(
     cluster.join(&layout);
     cluster.wait("the repeated request reaches the new owners", || {
         send(&cluster, &request);
-        count(&cluster) > 200
+        assert_eq!(count(&cluster), 200);
+        cluster.storage[3].post("/internal/force_flush", "", b"");
+        cluster.storage[3].metric("vt_storage_rows") > Some(0.0)
     });
     verify(&cluster);
-    cluster.wait("the duplicates are merged", || count(&cluster) == 200);
+    cluster.wait("the duplicates are merged", || {
+        assert_eq!(count(&cluster), 200);
+        let verification = &cluster.status("/cluster/status")["verification"];
+        verification["merged_spans"].as_u64() > Some(0)
+    });
 }
 
 #[test]

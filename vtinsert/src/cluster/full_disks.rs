@@ -3,7 +3,7 @@
 //! would free no space.
 //!
 //! Such writes are rejected, if possible before any part is sent. Disks often stay full until the placement changes,
-//! and the retry of a partly stored request would then count twice.
+//! and the retry of a partly stored request would then be stored twice.
 
 use super::outcomes::{IncompleteWrite, ReplicaOutcome, ReplicationVerdict, evaluate_outcomes, required_replicas};
 use super::routing::RoutingTable;

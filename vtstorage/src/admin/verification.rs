@@ -113,7 +113,7 @@ pub(super) fn verification_warnings(info: &VerificationInfo) -> Vec<String> {
     }
     if info.slots_with_duplicates > 0 {
         warnings.push(format!(
-            "{} slots have spans that were sent both before and after a placement change, and count twice until \
+            "{} slots have spans that were sent both before and after a placement change, which slows queries until \
              rebalancing has ended",
             info.slots_with_duplicates
         ));

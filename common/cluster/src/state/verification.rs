@@ -22,7 +22,7 @@ pub struct VerificationState {
     pub merged_from: Option<Epoch>,
     pub running: Option<VerificationRound>,
     pub last: Option<VerificationRound>,
-    /// Slots with spans that are stored in two history entries. They count twice until rebalancing merges the entries.
+    /// Slots with spans that are stored in two history entries. Queries merge them until rebalancing joins the entries.
     pub split_duplicates: SlotSet,
 }
 
@@ -79,6 +79,14 @@ impl VerificationState {
         newest.map_or(1, |round| round.number + 1)
     }
 
+    /// Returns the first epoch that may have begun a history entry which was merged into its predecessor, unless all
+    /// nodes have merged the duplicates since.
+    pub fn unverified_merges_from(&self) -> Option<Epoch> {
+        let merging = (self.running.as_ref()).filter(|round| round.pass == VerificationRound::MERGE_PASS);
+        let in_round = merging.and_then(|round| round.duplicates_from);
+        in_round.into_iter().chain(self.merged_from).min()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -110,14 +118,11 @@ impl ClusterState {
     /// Returns the first epoch whose spans may have duplicates in their history entry that no round has merged yet.
     pub fn unmerged_from(&self) -> Option<Epoch> {
         let verification = &self.verification;
-        let in_round = match &verification.running {
-            Some(round) => round
-                .duplicates_from
-                .filter(|_| round.pass == VerificationRound::MERGE_PASS),
-            // Below the level of verification, entries were merged without a record.
-            None => verification.last.is_none().then_some(Epoch(0)),
-        };
-        let first = in_round.into_iter().chain(verification.merged_from).min();
+        // Below the level of verification, entries were merged without a record.
+        let is_unverified = verification.running.is_none() && verification.last.is_none();
+        let first = is_unverified
+            .then_some(Epoch(0))
+            .or(verification.unverified_merges_from());
         first.filter(|_| self.level >= FeatureLevel::VERIFICATION)
     }
 }

@@ -14,7 +14,7 @@
 //! | storage and CPU usage | [`usage`] |
 //! | string matching | [`text_filter`], [`regexp`], [`TextMatch`] |
 //! | parsing and ordering of numbers, times and similar values in strings | [`scalar`], [`natural_order`] |
-//! | reference semantics of filters | [`eval`] |
+//! | reference semantics of filters, and of the shapes that read single spans | [`eval`], [`span_results`] |
 
 mod aggregate;
 pub mod chars;
@@ -40,6 +40,7 @@ mod result;
 mod rows;
 pub mod sampling;
 pub mod scalar;
+pub mod span_results;
 pub mod states;
 mod text;
 pub mod text_filter;

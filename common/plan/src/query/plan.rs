@@ -86,6 +86,19 @@ impl QueryShape {
         )
     }
 
+    /// True if the plan counts or lists spans, each without regard to the rest of its trace.
+    pub fn reads_single_spans(&self) -> bool {
+        matches!(
+            self,
+            Self::Rows(_)
+                | Self::Aggregate(_)
+                | Self::Columns
+                | Self::Differences(_)
+                | Self::DifferencesOf(..)
+                | Self::DifferencesOverTime(..)
+        )
+    }
+
     /// True for interactive queries, where a user browses traces and waits for each page. The other shapes compute
     /// numbers, usually from many spans.
     pub fn is_interactive(&self) -> bool {

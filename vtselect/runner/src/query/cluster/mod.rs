@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `source` | Entry point |
 //! | `search` | Ranks matching traces, then fetches the spans of the best ones |
-//! | `whole_traces` | Runs plans that need whole traces, also if no single node holds them |
+//! | `whole_traces` | Runs plans that need whole traces, also if no single node holds them. Merges the records that a span has on both sides of a placement change |
 //! | `extent_reader` | Runs one plan until its whole extent has been read exactly once |
 //! | `attempt` | Queries one node |
 //! | `hedge`, `latency` | Query other replicas if a node is late, and find persistently slow nodes |
@@ -18,7 +18,7 @@
 //! | `sent_rows` | Tracks rows that were forwarded early, so that another node can take over |
 //! | `health`, `plans` | Track node health and cache the assignment of slots to nodes |
 //! | `tiered` | Skips lost replicas of partitions that are in object storage |
-//! | `verification` | Reports known duplicates and differences between replicas |
+//! | `verification` | Reports known differences between replicas |
 //! | `unavailable` | Explains why data cannot be read |
 
 mod attempt;

@@ -5,7 +5,7 @@ use super::response_buffer::{RESULT_CHANNEL_CAPACITY, ResultChunk, ResultReserva
 use crate::query::memory_size::result_bytes;
 use common_cluster::{Extent, NodeId, Slot, SlotSet};
 use common_model::ids::TraceId;
-use common_plan::contract::QueryError;
+use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, ScanStats, TraceOrder};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -76,12 +76,14 @@ pub(super) async fn rank_traces(
 /// that no sender blocks on the remaining parts.
 pub(super) async fn merge_chunks(
     plan: &QueryPlan,
+    context: &QueryContext,
     mut chunks: mpsc::Receiver<ResultChunk>,
 ) -> Result<(QueryResult, Vec<ResultReservation>), QueryError> {
     let mut result = QueryResult::empty_for(plan);
     let mut reservations = Vec::new();
     while let Some(chunk) = chunks.recv().await {
         result.merge(chunk.result?);
+        result.compact_if_needed(context);
         reservations.extend(chunk.reservation);
         if matches!(result, QueryResult::Groups { .. }) {
             // Nodes mostly return the same groups, so the merged result is much smaller than the sum of its parts.
@@ -120,7 +122,7 @@ impl FanoutContext {
         let plan = Arc::new(plan);
         let (inner, chunks) = self.subquery();
         let read = ExtentReader::run_from(inner, plan.clone(), preferred, extent);
-        let (read, merged) = tokio::join!(read, merge_chunks(&plan, chunks));
+        let (read, merged) = tokio::join!(read, merge_chunks(&plan, &self.output.context, chunks));
         let merged = merged?;
         read?;
         Ok(merged)

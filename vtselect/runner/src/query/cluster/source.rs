@@ -1,7 +1,7 @@
 //! The entry point of cluster queries: a [`SpanSource`] backed by the storage nodes.
 
 use super::every_replica;
-use super::extent_reader::{ExtentReader, FanoutContext};
+use super::extent_reader::FanoutContext;
 use super::health::NodeHealthTracker;
 use super::hedge::HedgeBudget;
 use super::latency::ReadLatencyTracker;
@@ -187,8 +187,7 @@ async fn execute(fanout: FanoutContext, plan: QueryPlan, extent: Extent) -> Resu
             let order = *order;
             search(fanout, plan, limit, order, extent).await
         }
-        shape if shape.needs_whole_traces() => whole_traces::execute(fanout, Arc::new(plan), extent).await,
         QueryShape::Usage(_) => usage::execute(fanout, plan).await,
-        _ => ExtentReader::run(fanout, Arc::new(plan), extent).await,
+        _ => whole_traces::repeated::execute(fanout, plan, extent).await,
     }
 }

@@ -16,7 +16,7 @@ use std::ops::Range;
 const HOUR: u64 = 3_600_000_000_000;
 
 /// Returns a client span and the server span that answers it. Alone, the client span is a call to a virtual node.
-fn call(trace: u64) -> [Span; 2] {
+pub(super) fn call(trace: u64) -> [Span; 2] {
     let client = Span {
         kind: SpanKind::CLIENT,
         attributes: vec![Attribute::new("peer.service", "gateway")],
@@ -74,14 +74,14 @@ fn fill(fixture: &mut FanoutFixture, count: u64) {
     store(fixture, 2 * count + 5..2 * count + 10, [2, 1]);
 }
 
-fn graph(function: CallFunction) -> QueryPlan {
+pub(super) fn graph(function: CallFunction) -> QueryPlan {
     plan(QueryShape::ServiceGraph(ServiceGraphQuery {
         by: Vec::new(),
         functions: vec![function],
     }))
 }
 
-fn counts_by_root() -> QueryPlan {
+pub(super) fn counts_by_root() -> QueryPlan {
     plan(QueryShape::SpanGroups(SpanGroupsQuery {
         stages: Vec::new(),
         by: vec![SpanGroupKey {
@@ -130,7 +130,7 @@ fn describe_groups(groups: &AggregateGroups) -> Vec<String> {
     lines
 }
 
-fn describe(result: &QueryResult) -> Vec<String> {
+pub(super) fn describe(result: &QueryResult) -> Vec<String> {
     match result {
         QueryResult::Groups { groups, .. } => describe_groups(groups),
         QueryResult::Summaries { found, .. } => found.iter().map(|summary| format!("{summary:?}")).collect(),
@@ -196,7 +196,7 @@ async fn results_are_exact_if_spans_move_between_any_two_steps() {
         best(1_000, TraceOrder::Newest),
     ] {
         for target in [NodeId(2), NodeId(3)] {
-            for steps_before in 0..5 {
+            for steps_before in 0..10 {
                 let mut fixture = cluster(|_, epoch| vec![epoch.into()]);
                 fill(&mut fixture, 3);
                 for id in 1..=3 {
@@ -239,9 +239,8 @@ async fn the_service_graph_stays_with_a_reader_that_lacks_the_new_epoch() {
     fixture.cluster.state.lock().readers.current = vec![NodeId(1); usize::from(fake::SLOTS)];
     fill(&mut fixture, 10);
     assert_eq!(check(&fixture, &counts_by_root()).await, 0);
-    assert_eq!(fixture.cluster.query_count(1), 0);
-    check(&fixture, &graph(CallFunction::Calls)).await;
-    assert!(fixture.cluster.query_count(1) > 0);
+    // Traces cross only if node 1 evaluates the first epoch.
+    assert_eq!(check(&fixture, &graph(CallFunction::Calls)).await, 20);
 }
 
 #[tokio::test(start_paused = true)]
@@ -388,7 +387,7 @@ async fn a_retry_that_arrives_during_a_query_counts_once() {
         store(&mut fixture, retried + 10..retried + 20, [2, 2]);
         let arriving = &fixture.cluster.nodes[&NodeId(2)].arriving;
         arriving.lock().extend(call(retried).map(|span| (Epoch(2), span)));
-        assert_eq!(check(&fixture, &graph(CallFunction::Calls)).await, 0);
+        assert_eq!(check(&fixture, &graph(CallFunction::Calls)).await, 2);
         assert!(arriving.lock().is_empty());
     }
 }

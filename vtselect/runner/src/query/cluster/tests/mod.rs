@@ -9,6 +9,7 @@ mod faults;
 mod missing;
 mod newest;
 mod quantiles;
+mod repeated;
 mod slow_nodes;
 mod summaries;
 mod trace_counts;

@@ -8,7 +8,7 @@ use common_plan::query::traces::{
 use common_plan::query::{CompareOp, SpanExpr};
 
 /// Returns a plan for traces with five spans, one named "span 1" and another named "span 4".
-fn five_spans(limit: usize) -> QueryPlan {
+pub(super) fn five_spans(limit: usize) -> QueryPlan {
     let name = |name: &str| SpanSelector::Spans(SpanFilter::text_equals(Column::Field(SpanField::Name), name));
     let count = SpanSetScalar::Aggregate(SpanSetAggregate::Count, "count".into());
     let stages = vec![

@@ -1,7 +1,7 @@
 //! Tests the caveats for the findings of replica verification.
 
 use super::*;
-use common_cluster::{Slot, VerificationFindings, VerificationRound};
+use common_cluster::{VerificationFindings, VerificationRound};
 use common_model::ids::Epoch;
 use common_plan::contract::CaveatReason;
 
@@ -9,15 +9,6 @@ async fn reasons(fixture: &FanoutFixture, plan: QueryPlan) -> Vec<CaveatReason> 
     let context = QueryContext::new(Duration::from_secs(60), 64 << 20);
     collect(&fixture.source, plan, context.clone()).await.unwrap();
     context.caveats().list().iter().map(|caveat| caveat.reason).collect()
-}
-
-#[tokio::test(start_paused = true)]
-async fn known_duplicates_mark_counts_but_not_traces() {
-    let fixture = FanoutFixture::simple();
-    assert_eq!(reasons(&fixture, counts()).await, []);
-    fixture.cluster.state.lock().verification.split_duplicates = [Slot(1)].into_iter().collect();
-    assert_eq!(reasons(&fixture, counts()).await, [CaveatReason::DoubleCounting]);
-    assert_eq!(reasons(&fixture, fixture.by_id_plan()).await, []);
 }
 
 #[tokio::test(start_paused = true)]

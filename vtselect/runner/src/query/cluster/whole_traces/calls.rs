@@ -4,7 +4,6 @@
 use super::crossing::{
     CrossingTraces, MAX_TRACES_PER_REQUEST, TraceList, list_in_parts, listed_starts, look_up_in_parts,
 };
-use super::late_retries::LateRetries;
 use super::parts::{ListingScope, SplitPart, SplitParts};
 use super::{Interruption, duplicates};
 use crate::query::cluster::extent_reader::FanoutContext;
@@ -47,7 +46,7 @@ pub(super) async fn find_crossing(
     fanout: &FanoutContext,
     split: &SplitParts,
     scopes: &[ListingScope],
-) -> Result<(CrossingTraces, LateRetries), Interruption> {
+) -> Result<CrossingTraces, Interruption> {
     let relevant = relevant_starts(split);
     let lists = list_in_parts(fanout, split, scopes, MAX_TRACES_PER_REQUEST).await?;
     let listed = listed_starts(&lists);
@@ -63,9 +62,9 @@ pub(super) async fn find_crossing(
     for part in &split.parts {
         unlisted.push(unlisted_starts(split, part).intersection(&relevant));
     }
-    let (mut traces, retries) = duplicates::find(fanout, split, &unlisted).await?;
+    let mut traces = duplicates::find(fanout, split, &unlisted).await?;
     traces.extend(found.into_iter().flatten());
-    Ok((CrossingTraces { traces, lists, window }, retries))
+    Ok(CrossingTraces { traces, lists, window })
 }
 
 /// Returns the time range with a margin. A part does not list a trace whose root is in the same block. If it lacks a

@@ -118,7 +118,7 @@ pub(super) fn trace_count(hidden: &[HiddenSpans]) -> usize {
 }
 
 /// Returns the length up to which a list for each part fits into memory.
-pub(super) fn traces_per_part_in_budget(fanout: &FanoutContext, split: &SplitParts) -> usize {
+fn traces_per_part_in_budget(fanout: &FanoutContext, split: &SplitParts) -> usize {
     let traces_in_budget = fanout.output.context.memory_limit() / MEMORY_LIMIT_DIVISOR / size_of::<TraceId>();
     traces_in_budget / split.parts.len().max(1)
 }

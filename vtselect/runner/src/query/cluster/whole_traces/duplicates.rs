@@ -6,7 +6,6 @@
 
 use super::Interruption;
 use super::crossing::{MAX_TRACES_PER_REQUEST, TraceList, list_in_parts, listed_starts, look_up_in_parts};
-use super::late_retries::LateRetries;
 use super::parts::{ListingScope, SplitParts};
 use crate::query::cluster::extent_reader::FanoutContext;
 use common_model::ids::TraceId;
@@ -14,6 +13,10 @@ use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::SpanFilter;
 use common_plan::query::parts::TimeRanges;
 use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The starts of two records of a span differ by at most this, if one is a copy with rounded times.
+pub(super) const MAX_START_ERROR: Duration = Duration::from_millis(1);
 
 /// The length of a list that is cheap enough to discard.
 const SHORT_LIST_TRACES: usize = 1 << 12;
@@ -30,19 +33,14 @@ pub(super) async fn find(
     fanout: &FanoutContext,
     split: &SplitParts,
     starts: &[TimeRanges],
-) -> Result<(BTreeSet<TraceId>, LateRetries), Interruption> {
-    let mut overlap = TimeRanges::default();
-    for scope in scopes(split, starts, ListingSide::Newer, TimeRange::ALL) {
-        overlap = overlap.union(&scope.matching);
-    }
-    let mut pending: Vec<TimeRange> = overlap.iter().collect();
+) -> Result<BTreeSet<TraceId>, Interruption> {
+    let mut pending: Vec<TimeRange> = overlap(split, starts).iter().collect();
     let mut traces = BTreeSet::new();
-    let mut retries = LateRetries::new(fanout, split);
     while let Some(range) = pending.pop() {
-        if let Some((scopes, lists)) = list_either_side(fanout, split, starts, range).await? {
-            let found = look_up_in_parts(fanout, split, &lists, TraceList::all, &listed_starts(&lists)).await?;
+        if let Some(lists) = list_either_side(fanout, split, starts, range).await? {
+            let window = listed_starts(&lists).widened(MAX_START_ERROR, MAX_START_ERROR);
+            let found = look_up_in_parts(fanout, split, &lists, TraceList::all, &window).await?;
             traces.extend(found.into_iter().flatten());
-            retries.add_overlap(split, &scopes, &lists);
         } else if range.start < range.end {
             let middle = range.start.0.midpoint(range.end.0);
             pending.push(TimeRange::new(range.start, UnixNanos(middle)));
@@ -54,16 +52,22 @@ pub(super) async fn find(
             return Err(Interruption::TooManyTraces);
         }
     }
-    Ok((traces, retries))
+    Ok(traces)
 }
 
-/// Returns the scope and the list of each part, or `None` if `range` has too many traces.
+/// Returns the times that are among the `starts` of two parts of a slot.
+pub(super) fn overlap(split: &SplitParts, starts: &[TimeRanges]) -> TimeRanges {
+    let scopes = scopes(split, starts, ListingSide::Newer, TimeRange::ALL);
+    scopes.iter().flat_map(|scope| scope.matching.iter()).collect()
+}
+
+/// Returns the list of each part, or `None` if `range` has too many traces.
 async fn list_either_side(
     fanout: &FanoutContext,
     split: &SplitParts,
     starts: &[TimeRanges],
     range: TimeRange,
-) -> Result<Option<(Vec<ListingScope>, Vec<TraceList>)>, Interruption> {
+) -> Result<Option<Vec<TraceList>>, Interruption> {
     for (side, limit) in [
         (ListingSide::Newer, SHORT_LIST_TRACES),
         (ListingSide::Older, SHORT_LIST_TRACES),
@@ -73,7 +77,7 @@ async fn list_either_side(
         let outcome = list_in_parts(fanout, split, &scopes, limit).await;
         match outcome {
             Err(Interruption::TooManyTraces) => {}
-            outcome => return outcome.map(|lists| Some((scopes, lists))),
+            outcome => return outcome.map(Some),
         }
     }
     Ok(None)

@@ -7,12 +7,12 @@
 
 use super::crossing::{CrossingTraces, MAX_TRACES_PER_REQUEST, TraceList, in_slots_of, listed_by_others, trace_count};
 use super::fetched::{ExtentFetcher, in_slot_order};
-use super::late_retries::LateRetries;
 use super::parts::{ListingScope, SplitParts};
 use super::reads::NodeReads;
 use super::{Interruption, calls, late_parents};
 use crate::query::cluster::extent_reader::FanoutContext;
-use common_plan::query::parts::{HiddenSpans, HiddenTraces, RestrictedQuery, TraceGrouping};
+use common_model::ids::TraceId;
+use common_plan::query::parts::{HiddenSpans, HiddenTraces, RestrictedQuery, TimeRanges, TraceGrouping};
 use common_plan::query::{QueryPlan, QueryShape};
 use std::sync::Arc;
 
@@ -29,14 +29,14 @@ pub(super) async fn evaluate(
     };
     let split = SplitParts::load(fanout, reads, &unrestricted, plan.range).await?;
     let is_graph = matches!(grouping, TraceGrouping::Calls(_));
-    let (crossing, scopes, retries) = if is_graph {
+    let (crossing, scopes) = if is_graph {
         let scopes = calls::scopes(&split);
-        let (crossing, retries) = calls::find_crossing(fanout, &split, &scopes).await?;
-        (crossing, scopes, retries)
+        let crossing = calls::find_crossing(fanout, &split, &scopes).await?;
+        (crossing, scopes)
     } else {
         let scopes = split.candidate_scopes(&plan.candidate_filter(), plan.range.into());
         let crossing = CrossingTraces::find(fanout, &split, &scopes).await?;
-        (crossing, scopes, LateRetries::default())
+        (crossing, scopes)
     };
     let division = WorkDivision {
         plan,
@@ -44,7 +44,6 @@ pub(super) async fn evaluate(
         split: &split,
         scopes: &scopes,
         crossing: &crossing,
-        retries: &retries,
     };
 
     let mut node_plans = Vec::new();
@@ -60,9 +59,23 @@ pub(super) async fn evaluate(
     fanout.output.send(Ok(result), None).await?;
 
     let fetcher = ExtentFetcher::new(fanout, plan.tenant, reads.extent());
-    let traces = in_slot_order(&crossing.traces);
+    let mut traces = in_slot_order(&crossing.traces);
+    remove_hidden(&mut traces, plan);
     fetcher.send_groups(plan, split.horizon, &traces).await?;
     Ok(())
+}
+
+/// Removes the traces that the plan hides throughout its time range, so that they are not fetched in vain.
+fn remove_hidden(traces: &mut Vec<TraceId>, plan: &QueryPlan) {
+    let QueryShape::Restricted(query) = &plan.shape else {
+        return;
+    };
+    for hidden in &query.hidden {
+        if TimeRanges::from(plan.range).without(&hidden.starts).is_empty() {
+            let matcher = hidden.traces.compile();
+            traces.retain(|trace| !matcher.matches(*trace));
+        }
+    }
 }
 
 /// Divides a plan between the nodes and this process.
@@ -72,7 +85,6 @@ struct WorkDivision<'p> {
     split: &'p SplitParts,
     scopes: &'p [ListingScope],
     crossing: &'p CrossingTraces,
-    retries: &'p LateRetries,
 }
 
 impl WorkDivision<'_> {
@@ -83,12 +95,7 @@ impl WorkDivision<'_> {
         if trace_count(&hidden) > MAX_TRACES_PER_REQUEST {
             return Err(Interruption::TooManyTraces);
         }
-        // The chance of a concurrent retry does not justify smaller slot groups, which cannot use rollups.
-        let retries = self.retries.hidden_spans(self.split, read);
-        if trace_count(&hidden) + trace_count(&retries) <= MAX_TRACES_PER_REQUEST {
-            hidden.extend(retries);
-        }
-        // A federating node hides the traces that continue in its other members.
+        // The caller hides the repeated traces, and a federating node those that continue in its other members.
         hidden.extend(plan.take_hidden_spans());
         if !hidden.is_empty() {
             let grouping = self.grouping.clone();

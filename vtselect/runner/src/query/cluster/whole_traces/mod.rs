@@ -8,10 +8,11 @@
 //! | `parts` | Asks each part when its spans start, and derives which traces it must list |
 //! | `crossing` | Looks up the listed traces in the other parts |
 //! | `calls`, `duplicates` | The search of the service graph, which lists far fewer traces |
-//! | `late_parents`, `late_retries` | Handle the spans that arrive after that search |
+//! | `late_parents` | Handles the spans that arrive after that search |
 //! | `summaries`, `groups` | Combine the results of the nodes with those of the crossing traces |
 //! | `fetched` | Fetches traces in batches |
 //! | `candidates` | Fetches all candidates, where the crossing traces cannot be found |
+//! | `repeated` | Uses the same search to count each span once, in all plans |
 
 mod calls;
 mod candidates;
@@ -20,9 +21,9 @@ mod duplicates;
 mod fetched;
 mod groups;
 mod late_parents;
-mod late_retries;
 mod parts;
 mod reads;
+pub(super) mod repeated;
 mod summaries;
 
 use super::extent_reader::{ExtentReader, FanoutContext};
@@ -55,7 +56,7 @@ impl From<QueryError> for Interruption {
 }
 
 /// Executes a plan that [needs whole traces](QueryShape::needs_whole_traces).
-pub(super) async fn execute(fanout: FanoutContext, plan: Arc<QueryPlan>, extent: Extent) -> Result<(), QueryError> {
+async fn execute(fanout: FanoutContext, plan: Arc<QueryPlan>, extent: Extent) -> Result<(), QueryError> {
     let deferred = ExtentReader::run_from(fanout.clone(), plan.clone(), None, extent).await?;
     if deferred.is_empty() {
         return Ok(());

@@ -35,6 +35,18 @@ pub(super) struct ListingScope {
 }
 
 impl SplitPart {
+    /// Creates a part without an inventory. Its queries go to `node` first.
+    pub(super) fn new(read: usize, node: Option<NodeId>, tenant: TenantId, extent: Extent) -> Self {
+        Self {
+            read,
+            slots: extent.slot_set(),
+            extent,
+            node,
+            tenant,
+            inventory: PartInventory::default(),
+        }
+    }
+
     /// Runs a query on this part, with failover.
     pub(super) async fn query(
         &self,
@@ -52,7 +64,7 @@ impl SplitPart {
         fanout.collect(plan, self.node, self.extent.clone()).await
     }
 
-    async fn with_inventory(mut self, fanout: &FanoutContext, range: TimeRange) -> Result<Self, QueryError> {
+    pub(super) async fn with_inventory(mut self, fanout: &FanoutContext, range: TimeRange) -> Result<Self, QueryError> {
         let query = PartQuery::Inventory { all_days: true };
         let (result, _memory) = self.query(fanout, range, SpanFilter::All, query).await?;
         let QueryResult::Inventory(inventory) = result else {
@@ -112,26 +124,23 @@ impl SplitParts {
                 if slots.is_empty() {
                     continue;
                 }
-                let part = SplitPart {
-                    read: index,
-                    extent: read.extent.within(&slots),
-                    slots,
-                    node: read.node,
-                    tenant: plan.tenant,
-                    inventory: PartInventory::default(),
-                };
+                let part = SplitPart::new(index, read.node, plan.tenant, read.extent.within(&slots));
                 loading.push(part.with_inventory(fanout, range));
             }
         }
-        let parts = try_join_all(loading).await?;
+        Ok(Self::new(try_join_all(loading).await?, plan, range))
+    }
+
+    /// The parts must have their inventories.
+    pub(super) fn new(parts: Vec<SplitPart>, plan: &QueryPlan, range: TimeRange) -> Self {
         let limits = parts.iter().filter_map(|part| part.inventory.max_trace_duration);
         let max_trace_duration = limits.min().unwrap_or(Duration::MAX);
-        Ok(Self {
+        Self {
             parts,
             max_trace_duration,
             range,
             horizon: TraceHorizon::new(plan.range, max_trace_duration),
-        })
+        }
     }
 
     /// Returns a scope for each part. Together they include every crossing trace with a span that matches `filter` in

@@ -109,7 +109,8 @@ impl NodeReads {
         }
         // The merge ends when the last sender is dropped.
         drop(inner);
-        let (deferred, merged) = tokio::join!(try_join_all(runs), merge_chunks(plan, chunks));
+        let merging = merge_chunks(plan, &fanout.output.context, chunks);
+        let (deferred, merged) = tokio::join!(try_join_all(runs), merging);
         let merged = merged?;
         let deferred = deferred?;
         if deferred.iter().all(Vec::is_empty) {

@@ -1,12 +1,12 @@
-//! Reference implementation of aggregates, which evaluates fields span by span.
+//! Evaluates aggregates span by span.
 
+use crate::contract::{QueryContext, QueryError};
+use crate::query::eval::{ColumnValue, CompiledFilter, first_value, matches};
+use crate::query::natural_order::OrderKey;
+use crate::query::scalar::parse_number;
+use crate::query::states::{PickStrategy, SharedStr, StateMut};
+use crate::query::{AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, SpanFilter};
 use common_model::span::Span;
-use common_plan::contract::{QueryContext, QueryError};
-use common_plan::query::eval::{ColumnValue, CompiledFilter, first_value, matches};
-use common_plan::query::natural_order::OrderKey;
-use common_plan::query::scalar::parse_number;
-use common_plan::query::states::{PickStrategy, SharedStr, StateMut};
-use common_plan::query::{AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, SpanFilter};
 
 /// Groups and aggregates `spans`.
 pub(super) fn groups(

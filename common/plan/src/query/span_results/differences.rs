@@ -1,14 +1,14 @@
-//! Reference implementation of difference queries, which compare the field values of selected spans with those of the
+//! Evaluates difference queries, which compare the field values of selected spans with those of the
 //! other spans.
 
-use common_model::span::Span;
-use common_plan::contract::QueryError;
-use common_plan::query::eval::matches;
-use common_plan::query::states::StateMut;
-use common_plan::query::{
+use crate::contract::QueryError;
+use crate::query::eval::matches;
+use crate::query::states::StateMut;
+use crate::query::{
     AggregateGroups, Column, DifferencesQuery, GroupKey, GroupKeyValue, TrackedFieldValues, present_columns,
     span_event_and_link_attributes,
 };
+use common_model::span::Span;
 
 pub(super) fn groups(
     query: &DifferencesQuery,

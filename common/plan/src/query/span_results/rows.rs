@@ -1,11 +1,9 @@
-//! Reference implementation of row queries.
+//! Evaluates row queries span by span.
 
+use crate::query::eval::{ColumnValue, first_value};
+use crate::query::{Column, ColumnRows, ResultRowBatch, RowOrder, RowProjection, RowValues, RowsQuery, SpanField};
 use common_model::span::Span;
 use common_model::value::AttrValue;
-use common_plan::query::eval::{ColumnValue, first_value};
-use common_plan::query::{
-    Column, ColumnRows, ResultRowBatch, RowOrder, RowProjection, RowValues, RowsQuery, SpanField,
-};
 use std::cmp::Ordering;
 
 /// Returns the first rows in the query's sort order, up to its limit.

@@ -1,0 +1,176 @@
+//! Counts a span once if it has records on both sides of a placement change. Stores merge records only within one entry
+//! of a slot's history, so these stay apart until rebalancing has joined the entries and verification has run.
+//!
+//! The nodes leave out the *repeated* traces, which have a span id more than once. This process fetches their records,
+//! merges them and evaluates the plan on the result.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | `epochs` | Tells which epochs may have records of the same span |
+//! | `search` | Finds the repeated traces |
+//! | `single_spans` | Evaluates the plans that do not need whole traces |
+
+mod epochs;
+mod search;
+mod single_spans;
+
+use super::Interruption;
+use super::fetched::{ExtentFetcher, in_slot_order};
+use crate::query::cluster::extent_reader::{ExtentReader, FanoutContext};
+use crate::query::cluster::search::merge_chunks;
+use crate::query::split_traces;
+use common_cluster::{Extent, Slot};
+use common_plan::contract::{CaveatReason, QueryError};
+use common_plan::query::parts::{HiddenSpans, HiddenTraces, RestrictedQuery, TraceGrouping};
+use common_plan::query::traces::SummariesQuery;
+use common_plan::query::{QueryPlan, QueryResult, QueryShape};
+use futures::future::{BoxFuture, FutureExt as _};
+use search::RepeatedTraces;
+use std::sync::Arc;
+
+/// How often a result is discarded because a span was repeated during its evaluation. Without a limit, a query would not
+/// end while a client replays its queue.
+const MAX_DISCARDED_RESULTS: usize = 2;
+
+/// Executes a plan that reads single spans or needs whole traces.
+pub(in crate::query::cluster) async fn execute(
+    fanout: FanoutContext,
+    plan: QueryPlan,
+    extent: Extent,
+) -> Result<(), QueryError> {
+    // An erasure must find every record.
+    if fanout.output.context.is_for_erasure() || !depends_on_repeats(&plan) {
+        return run_on_nodes(fanout, plan, extent).await;
+    }
+    let mut pending = vec![extent];
+    while let Some(extent) = pending.pop() {
+        match evaluate_until_stable(&fanout, &plan, &extent).boxed().await {
+            Ok(()) => {}
+            Err(Interruption::Failed(error)) => return Err(error),
+            Err(_) => pending.extend(halves(&extent)?),
+        }
+    }
+    Ok(())
+}
+
+/// False for a search without conditions on whole traces, because stores merge the records of its matches.
+fn depends_on_repeats(plan: &QueryPlan) -> bool {
+    match &plan.shape {
+        QueryShape::Summaries(query) => !query.stages.is_empty() || plan.filter.needs_trace(),
+        shape => shape.reads_single_spans() || shape.needs_whole_traces(),
+    }
+}
+
+/// Divides an extent with too many traces by slot.
+fn halves(extent: &Extent) -> Result<[Extent; 2], QueryError> {
+    let slots: Vec<Slot> = extent.slot_set().iter().collect();
+    if slots.len() < 2 {
+        return Err(QueryError::Unavailable(
+            "too many traces have spans on both sides of a placement change to count each span once: shorten the \
+             time range, or wait until rebalancing and verification have ended"
+                .into(),
+        ));
+    }
+    let half = extent.within(&slots.iter().copied().take(slots.len() / 2).collect());
+    Ok([extent.without(&half), half])
+}
+
+/// Evaluates the plan and sends its result. A second search shows whether the nodes may have counted a record that
+/// arrived after the first.
+async fn evaluate_until_stable(fanout: &FanoutContext, plan: &QueryPlan, extent: &Extent) -> Result<(), Interruption> {
+    let context = &fanout.output.context;
+    let Some(mut repeated) = search::find(fanout, plan, extent).await? else {
+        return Ok(run_on_nodes(fanout.clone(), plan.clone(), extent.clone()).await?);
+    };
+    // Rows may be too many to hold back.
+    let is_streamed = matches!(plan.shape, QueryShape::Rows(_));
+    let max_discarded = if is_streamed { 0 } else { MAX_DISCARDED_RESULTS };
+    for _ in 0..max_discarded {
+        let (inner, chunks) = fanout.subquery();
+        let evaluation = evaluate(inner, plan, extent, &repeated);
+        let (evaluated, merged) = tokio::join!(evaluation, merge_chunks(plan, context, chunks));
+        let (result, memory) = merged?;
+        evaluated?;
+        let Some(more) = search::find_more(fanout, plan, extent, &repeated).await? else {
+            // The consumer reserves the memory of the result itself.
+            drop(memory);
+            return Ok(fanout.output.send(Ok(result), None).await?);
+        };
+        repeated = more;
+    }
+    evaluate(fanout.clone(), plan, extent, &repeated).await?;
+    let has_more = match search::find_more(fanout, plan, extent, &repeated).await {
+        Ok(more) => more.is_some(),
+        Err(Interruption::Failed(error)) => return Err(error.into()),
+        // The result is sent, so the extent must not be divided and evaluated again.
+        Err(_) => true,
+    };
+    if has_more {
+        context.caveats().add(
+            CaveatReason::DoubleCounting,
+            "spans from before a placement change were sent again during this query, and may count twice in it",
+        );
+    }
+    Ok(())
+}
+
+async fn evaluate(
+    fanout: FanoutContext,
+    plan: &QueryPlan,
+    extent: &Extent,
+    repeated: &RepeatedTraces,
+) -> Result<(), QueryError> {
+    if repeated.traces.is_empty() {
+        return run_on_nodes(fanout, plan.clone(), extent.clone()).await;
+    }
+    let grouping = match &plan.shape {
+        QueryShape::Summaries(query) => return summarize(&fanout, plan, query, extent, repeated).await,
+        QueryShape::SpanGroups(query) => TraceGrouping::Spans(query.clone()),
+        QueryShape::ServiceGraph(query) => TraceGrouping::Calls(query.clone()),
+        QueryShape::Restricted(query) => query.grouping.clone(),
+        _ => return single_spans::evaluate(fanout, plan, extent, repeated).await,
+    };
+    let traces = in_slot_order(&repeated.traces);
+    let mut node_plan = plan.clone();
+    let mut hidden = node_plan.take_hidden_spans();
+    hidden.push(HiddenSpans {
+        starts: plan.range.into(),
+        traces: HiddenTraces::Listed(traces.clone()),
+    });
+    node_plan.shape = QueryShape::Restricted(RestrictedQuery { grouping, hidden });
+    run_on_nodes(fanout.clone(), node_plan, extent.clone()).await?;
+    let fetcher = ExtentFetcher::new(&fanout, plan.tenant, extent.clone());
+    fetcher.send_groups(plan, repeated.horizon, &traces).await
+}
+
+/// Sends the matches of the nodes, with those among the repeated traces replaced.
+async fn summarize(
+    fanout: &FanoutContext,
+    plan: &QueryPlan,
+    query: &SummariesQuery,
+    extent: &Extent,
+    repeated: &RepeatedTraces,
+) -> Result<(), QueryError> {
+    let (inner, chunks) = fanout.subquery();
+    let search = run_on_nodes(inner, plan.clone(), extent.clone());
+    let (searched, merged) = tokio::join!(search, merge_chunks(plan, &fanout.output.context, chunks));
+    let (mut result, _memory) = merged?;
+    searched?;
+    if let QueryResult::Summaries { found, .. } = &mut result {
+        found.retain(|summary| !repeated.traces.contains(&summary.trace_id));
+    }
+    let fetcher = ExtentFetcher::new(fanout, plan.tenant, extent.clone());
+    let traces = in_slot_order(&repeated.traces);
+    let (found, stats) = split_traces::summarize(&fetcher, plan, query, repeated.horizon, &traces).await?;
+    result.merge(QueryResult::Summaries { found, stats });
+    result.finish(plan);
+    fanout.output.send(Ok(result), None).await
+}
+
+fn run_on_nodes(fanout: FanoutContext, plan: QueryPlan, extent: Extent) -> BoxFuture<'static, Result<(), QueryError>> {
+    if plan.shape.needs_whole_traces() {
+        super::execute(fanout, Arc::new(plan), extent).boxed()
+    } else {
+        ExtentReader::run(fanout, Arc::new(plan), extent).boxed()
+    }
+}
