@@ -19,7 +19,7 @@ use common_server::tenancy::TenantLimiter;
 use std::io;
 use std::path::Path;
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use vtinsert::{IngestPolicy, RetentionWindow, SpanReceiver};
 use vtselect::{DownsamplingClient, ErasureClient, UiProcessInfo, UiStorageBackend};
@@ -53,14 +53,21 @@ pub enum SingleNodeError {
 
 /// Runs this process as `vtsingle`. `release_free_pages` belongs to the allocator, which only binaries link.
 pub fn main(release_free_pages: fn()) -> ExitCode {
-    common_server::process::main(
+    let stopped_engine = OnceLock::new();
+    let exit_code = common_server::process::main(
         "vtsingle",
         WorkerThreads::AllCores,
         command(),
         |config: &SingleConfig| (&config.logger, &config.memory),
         release_free_pages,
-        run,
-    )
+        |config, flags, metrics| run(config, flags, metrics, &stopped_engine),
+    );
+    // Remote write and the notifier query until the runtime ends, so one of their jobs may still use or close the
+    // store. RocksDB can abort a process that exits meanwhile.
+    if let Some(engine) = stopped_engine.get() {
+        engine.query_pool().close();
+    }
+    exit_code
 }
 
 /// Runs until SIGTERM or SIGINT, then finishes the requests in flight and closes the engine.
@@ -71,6 +78,7 @@ async fn run(
     mut config: SingleConfig,
     mut flags: EffectiveFlags,
     metrics: MetricsRegistry,
+    stopped_engine: &OnceLock<Arc<Engine>>,
 ) -> Result<(), SingleNodeError> {
     config.storage = config.storage.with_explicit_flags(&flags);
     let budget = config.memory.budget(ProcessRole::Storage);
@@ -202,6 +210,7 @@ async fn run(
     service.shutdown().await;
     tasks.abort_all();
     let closed = engine.shutdown().await;
+    stopped_engine.get_or_init(|| engine.clone());
     // A store that cannot be written cannot be closed either, so report the original error first.
     result?;
     closed?;

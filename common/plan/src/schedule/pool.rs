@@ -170,6 +170,28 @@ impl QueryThreadPool {
         let action = ScheduledAction::Job(job, Instant::now());
         self.shared.enqueue(&mut self.shared.state.lock(), owner, action);
     }
+
+    /// Waits for all jobs, and ends the threads.
+    pub fn close(&self) {
+        self.shared.state.lock().closed = true;
+        self.shared.changed.notify_all();
+        let current_thread = std::thread::current().id();
+        // Jobs that are still queued may spawn more threads.
+        super::while_blocked(|| {
+            loop {
+                let threads = std::mem::take(&mut self.shared.state.lock().threads);
+                if threads.is_empty() {
+                    break;
+                }
+                for thread in threads {
+                    // A job may hold the last handle to the pool, and a thread cannot join itself.
+                    if thread.thread().id() != current_thread {
+                        let _ = thread.join();
+                    }
+                }
+            }
+        });
+    }
 }
 
 fn cpus() -> usize {
@@ -242,24 +264,7 @@ impl QueryThreadPoolInner {
 
 impl Drop for QueryThreadPool {
     fn drop(&mut self) {
-        self.shared.state.lock().closed = true;
-        self.shared.changed.notify_all();
-        let current_thread = std::thread::current().id();
-        // Jobs that are still queued may spawn more threads.
-        super::while_blocked(|| {
-            loop {
-                let threads = std::mem::take(&mut self.shared.state.lock().threads);
-                if threads.is_empty() {
-                    break;
-                }
-                for thread in threads {
-                    // A job may hold the last handle to the pool, and a thread cannot join itself.
-                    if thread.thread().id() != current_thread {
-                        let _ = thread.join();
-                    }
-                }
-            }
-        });
+        self.close();
     }
 }
 
