@@ -70,6 +70,8 @@ const OPEN_NODE_RPCS: &[&str] = &[
     "Storage/Mark",
     "Storage/BindName",
     "Storage/TakeDuty",
+    "Storage/StoreCheckpoint",
+    "Storage/LoadCheckpoint",
     "Storage/RevokeSessions",
     "Storage/Exchange",
     "Storage/Query",

@@ -1,5 +1,5 @@
-//! Counts long spans in the window in which they end, for remote write. It computes each window only once, and a span
-//! arrives after its end, which may be long after the window of its start.
+//! Counts long spans in the window in which they end, for remote write. A span arrives after its end, which may be long
+//! after the window of its start was written.
 //!
 //! Short spans still count when they start, as in all queries. Every span thus belongs to exactly one window, which
 //! depends only on the span, so adjacent windows add up no matter which node computes them.
@@ -22,8 +22,11 @@ use vtselect_runner::query::checks::{MAX_SPAN_DURATION, long_spans_ending_in};
 /// in any case.
 const START_BUCKET_NANOS: u64 = 600_000_000_000;
 
-/// Few spans are longer than this, so the earlier part of a longer window can usually be counted without a filter.
-const RECENT_PART: Duration = Duration::from_secs(3_600);
+/// Candidates for the last part of a window, in minutes. The part before it can be counted without a filter if none of
+/// its spans outlasts the window.
+const RECENT_PART_MINUTES: [u64; 3] = [1, 10, 60];
+
+const MINUTE_NANOS: u64 = 60_000_000_000;
 
 /// The rule that assigns spans to windows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -54,14 +57,21 @@ impl LongSpanCounting {
         let mut parts = Vec::new();
 
         // Without a condition on the end, storage can use rollups and cached calls for most of a day.
-        let split = UnixNanos(window.end.saturating_sub(RECENT_PART).0 / START_BUCKET_NANOS * START_BUCKET_NANOS);
-        if split > window.start {
-            let early = TimeRange::new(window.start, UnixNanos(split.0 - 1));
+        for minutes in RECENT_PART_MINUTES {
+            let split = (window.end.0.saturating_add(1) / MINUTE_NANOS).saturating_sub(minutes) * MINUTE_NANOS;
+            if split <= window.start.0 {
+                break;
+            }
+            let early = TimeRange::new(window.start, UnixNanos(split - 1));
+            if !locate(early, &ends_later).await?.is_empty() {
+                continue;
+            }
             let groups = run_restricted(session, plan, hints, early, SpanFilter::All).await?;
-            // The check comes second, so that it also sees the spans that arrived in the meantime.
+            // The second check sees the spans that arrived in the meantime.
             if locate(early, &ends_later).await?.is_empty() {
                 parts.push(groups);
-                rest.start = split;
+                rest.start = UnixNanos(split);
+                break;
             }
         }
 

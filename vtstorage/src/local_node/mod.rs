@@ -1,6 +1,7 @@
 //! The API of this storage node for other nodes. It combines the engine, the stored hints and the cluster membership
 //! behind one interface.
 
+mod checkpoint;
 mod held_extent;
 mod hint_recipients;
 mod notices;
@@ -11,6 +12,8 @@ use crate::hints::HintQueue;
 use crate::lifecycle::{EpochTracker, EpochWriteGuard, ErasureService, LifecycleServices, TieringService};
 use crate::server::StorageServiceHost;
 use crate::transfer::{ClientWriteCounter, PeerLookup, ReplicaGcProgress, serve_pull};
+use bytes::Bytes;
+use checkpoint::CheckpointFile;
 use common_cluster::{
     ClusterCommand, ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice,
     MemberState, NodeId, NodeOperation, NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode,
@@ -25,6 +28,7 @@ use common_server::rpc::{NodeHandshake, PROTOCOL_VERSION};
 use futures::{StreamExt, TryFutureExt, TryStreamExt};
 use held_extent::{check_extent_held, fail_pull_unless_held, may_serve};
 use notices::NoticeBoard;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -60,6 +64,7 @@ pub struct LocalNode {
     downsampling: Option<Arc<dyn DownsamplingAdmin>>,
     tiering: Option<Arc<TieringService>>,
     gc_progress: ReplicaGcProgress,
+    checkpoint: Option<CheckpointFile>,
 }
 
 impl LocalNode {
@@ -84,6 +89,7 @@ impl LocalNode {
             downsampling: None,
             tiering: None,
             gc_progress: ReplicaGcProgress::default(),
+            checkpoint: None,
         }
     }
 
@@ -102,6 +108,12 @@ impl LocalNode {
             tiering: Some(services.tiering.clone()),
             ..self
         }
+    }
+
+    /// Keeps a copy of the remote write checkpoint in `directory`.
+    pub(crate) fn with_checkpoint_in(mut self, directory: &Path) -> Self {
+        self.checkpoint = Some(CheckpointFile::new(directory));
+        self
     }
 
     pub(crate) fn epochs(&self) -> EpochTracker {
@@ -328,6 +340,20 @@ impl StorageNode for LocalNode {
 
     async fn acquire_remote_write_lease(&self, lease: RemoteWriteLease) -> Result<RemoteWriteLease, WriteError> {
         self.cluster.acquire_remote_write_lease(lease).await
+    }
+
+    async fn store_checkpoint(&self, checkpoint: Bytes) -> Result<(), WriteError> {
+        match &self.checkpoint {
+            Some(file) => file.store(checkpoint).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn load_checkpoint(&self) -> Result<Bytes, WriteError> {
+        match &self.checkpoint {
+            Some(file) => file.load().await,
+            None => Ok(Bytes::new()),
+        }
     }
 
     async fn revoke_sessions(&self, revocations: SessionRevocations) -> Result<(), WriteError> {

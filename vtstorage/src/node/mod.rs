@@ -383,6 +383,7 @@ impl NodeComponents {
             String::new(),
         )?;
         let local = local.with_route(route.clone()).with_services(&services);
+        let local = local.with_checkpoint_in(&config.storage.storage_data_path);
         let local = Arc::new(local.with_gc_progress(transfers.gc_progress()));
         let mut tasks = services.spawn_jobs();
         tasks.spawn(propagate_cluster_state(

@@ -273,6 +273,31 @@ impl Storage for StorageService {
         Ok(Response::new(lease_to_proto(lease)))
     }
 
+    async fn store_checkpoint(
+        &self,
+        request: Request<Streaming<proto::CheckpointFrame>>,
+    ) -> Result<Response<Done>, Status> {
+        let mut frames = request.into_inner();
+        let mut checkpoint = Vec::new();
+        while let Some(frame) = frames.message().await? {
+            checkpoint.extend_from_slice(&frame.data);
+            // It must fit into one response, together with the framing.
+            if checkpoint.len() > MAX_STATE_MESSAGE_BYTES - MAX_MESSAGE_BYTES {
+                return Err(Status::invalid_argument("the checkpoint has too many series"));
+            }
+            if !frame.has_more {
+                let stored = self.node.store_checkpoint(checkpoint.into()).await;
+                return stored.map(|()| Response::new(Done {})).map_err(write_status);
+            }
+        }
+        Err(Status::invalid_argument("the checkpoint is incomplete"))
+    }
+
+    async fn load_checkpoint(&self, _: Request<Done>) -> Result<Response<proto::CheckpointFrame>, Status> {
+        let data = self.node.load_checkpoint().await.map_err(write_status)?;
+        Ok(Response::new(proto::CheckpointFrame { data, has_more: false }))
+    }
+
     async fn revoke_sessions(&self, request: Request<proto::SessionRevocations>) -> Result<Response<Done>, Status> {
         let revoked = self.node.revoke_sessions(request.into_inner().into()).await;
         revoked.map(|()| Response::new(Done {})).map_err(write_status)

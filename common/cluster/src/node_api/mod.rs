@@ -176,6 +176,16 @@ pub trait StorageNode: Send + Sync + 'static {
         Err(WriteError::Unavailable("this node does not support leases".to_owned()))
     }
 
+    /// Durably replaces this node's copy of the remote write checkpoint, from which the next lease holder continues.
+    async fn store_checkpoint(&self, _: Bytes) -> Result<(), WriteError> {
+        Ok(())
+    }
+
+    /// Returns this node's copy of the remote write checkpoint. It is empty if the node has none, or keeps none.
+    async fn load_checkpoint(&self) -> Result<Bytes, WriteError> {
+        Ok(Bytes::new())
+    }
+
     /// Records through Raft that browser sessions have ended. Any node forwards the call to the leader.
     async fn revoke_sessions(&self, _: SessionRevocations) -> Result<(), WriteError> {
         Err(WriteError::Unavailable("this node does not record sessions".to_owned()))

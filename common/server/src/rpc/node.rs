@@ -13,7 +13,10 @@ use super::result_frames::{ReceivedResultItem, ResultAssembler};
 use super::state::{lease_from_proto, lease_to_proto};
 use super::tenant_messages::tenant_usage_from_proto;
 use super::write_stream::WriteStreamClient;
-use super::{MAX_MESSAGE_BYTES, MAX_STATE_MESSAGE_BYTES, messages, proto, status, write_frames};
+use super::{
+    MAX_FRAME_PAYLOAD_BYTES, MAX_MESSAGE_BYTES, MAX_STATE_MESSAGE_BYTES, messages, proto, status, write_frames,
+};
+use bytes::Bytes;
 use common_cluster::{
     ClusterId, ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice, NodeId,
     NodeOperation, NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItem,
@@ -375,6 +378,28 @@ impl StorageNode for StorageNodeClient {
     async fn acquire_remote_write_lease(&self, lease: RemoteWriteLease) -> Result<RemoteWriteLease, WriteError> {
         let response = self.client.clone().take_duty(lease_to_proto(lease)).await;
         to_write_result(response).map(lease_from_proto)
+    }
+
+    async fn store_checkpoint(&self, mut checkpoint: Bytes) -> Result<(), WriteError> {
+        let mut frames = Vec::new();
+        while !checkpoint.is_empty() {
+            let data = checkpoint.split_to(checkpoint.len().min(MAX_FRAME_PAYLOAD_BYTES));
+            let has_more = !checkpoint.is_empty();
+            frames.push(proto::CheckpointFrame { data, has_more });
+        }
+        match self.client.clone().store_checkpoint(stream::iter(frames)).await {
+            // Release 0.7.0 keeps no checkpoint.
+            Err(status) if status.code() == Code::Unimplemented => Ok(()),
+            response => to_unit_result(response),
+        }
+    }
+
+    async fn load_checkpoint(&self) -> Result<Bytes, WriteError> {
+        let mut client = self.client.clone().max_decoding_message_size(MAX_STATE_MESSAGE_BYTES);
+        match client.load_checkpoint(proto::Done {}).await {
+            Err(status) if status.code() == Code::Unimplemented => Ok(Bytes::new()),
+            response => Ok(to_write_result(response)?.data),
+        }
     }
 
     async fn revoke_sessions(&self, revocations: SessionRevocations) -> Result<(), WriteError> {

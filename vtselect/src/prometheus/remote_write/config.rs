@@ -22,11 +22,12 @@ pub struct RemoteWriteConfig {
     #[arg(long = "remoteWrite.interval", default_value = "1m", value_parser = Period::parse_seconds)]
     pub remote_write_interval: Period,
 
-    /// How long to wait after an interval ends before writing it, so that late spans are included
+    /// How long to wait after an interval ends before writing it. Counters add later spans to a later sample
     #[arg(long = "remoteWrite.delay", default_value = "1m", value_parser = Period::parse_seconds)]
     pub remote_write_delay: Period,
 
-    /// Directory for the queue of samples that the remote write server has not accepted yet
+    /// Directory for the queue of samples that the remote write server has not accepted yet. vtsingle also keeps the
+    /// state of the counters there
     #[arg(
         long = "remoteWrite.queuePath",
         default_value = "vt-remote-write",

@@ -3,6 +3,7 @@
 use super::rules::RemoteWriteRulesError;
 use crate::http_client::HttpUrlError;
 use crate::prometheus::error::PromApiError;
+use common_plan::contract::WriteError;
 use common_server::http_client::HttpClientError;
 use std::io;
 use std::num::ParseIntError;
@@ -28,6 +29,8 @@ pub(super) enum RemoteWriteError {
     Compression(#[from] snap::Error),
     #[error("{}: {error}", .path.display())]
     Io { path: PathBuf, error: io::Error },
+    #[error("the checkpoint on the storage nodes: {0}")]
+    Checkpoint(WriteError),
     #[error("{rule}: {error}")]
     Query { rule: String, error: PromApiError },
     #[error("{rule}: a rule must return an instant vector, not a scalar")]

@@ -50,7 +50,8 @@ pub(super) fn by_series<'s>(
     found
 }
 
-fn without_bucket(labels: &SeriesLabels) -> SeriesLabels {
+/// Returns the labels that all series of a histogram share.
+pub(super) fn without_bucket(labels: &SeriesLabels) -> SeriesLabels {
     let mut labels = labels.clone();
     labels.remove(BUCKET_LABEL);
     labels

@@ -1,13 +1,17 @@
 //! Sends span metrics to a Prometheus-compatible server by remote write, so that they can be retained longer than the
 //! spans.
 //!
-//! Each interval is computed after a delay that lets late spans arrive (`writer`), using the PromQL queries in a config
-//! file (`rules`). Requests are queued on disk (`queue`) until the server accepts them (`sender`), and survive restarts
-//! of either side. In a cluster, only one node writes at a time (`lease`). Long spans count when they end
-//! (`prometheus::long_spans`), because they arrive after the interval of their start was written.
+//! Each interval is computed after a delay (`writer`), using the PromQL queries in a config file (`rules`). Spans that
+//! arrive even later add to the counters of a later interval (`counters`). Requests are queued on disk (`queue`) until
+//! the server accepts them (`sender`), and survive restarts of either side. In a cluster, only one node writes at a time
+//! (`lease`). Long spans count when they end (`prometheus::long_spans`), because they arrive after the interval of their
+//! start was written.
 
+mod checkpoints;
 mod config;
+mod counters;
 mod error;
+mod evaluator;
 mod exemplars;
 mod gauges;
 mod lease;
@@ -19,6 +23,7 @@ mod sender;
 #[cfg(test)]
 mod tests;
 mod totals;
+mod windows;
 mod writer;
 
 pub(crate) use config::RemoteWriteConfig;

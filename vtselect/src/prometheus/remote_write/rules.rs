@@ -82,6 +82,10 @@ pub(super) enum RemoteWriteRulesError {
 }
 
 impl RemoteWriteRules {
+    pub(super) fn counters(&self) -> Vec<&RemoteWriteRule> {
+        self.rules.iter().filter(|rule| rule.counter).collect()
+    }
+
     /// Rejects rules that a server would reject, or that would never send anything.
     fn validate(&self) -> Result<(), RemoteWriteRulesError> {
         for (name, value) in &self.headers {
@@ -101,6 +105,17 @@ impl RemoteWriteRules {
 }
 
 impl RemoteWriteRule {
+    /// A rule that is not written, but changes when spans arrive. It uses only labels that all rollups have.
+    pub(super) fn span_counts() -> Self {
+        Self {
+            name: "span counts".to_owned(),
+            query: "sum by (service, span_kind, status_code) (increase(traces_spanmetrics_calls_total[$interval]))"
+                .to_owned(),
+            counter: true,
+            exemplars: false,
+        }
+    }
+
     /// Returns the query with `$interval` substituted.
     pub(super) fn query(&self, interval: Duration) -> String {
         self.query

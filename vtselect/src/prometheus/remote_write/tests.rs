@@ -1,6 +1,7 @@
 //! Tests of computing, queuing and sending remote write intervals.
 
 mod graph;
+mod late_spans;
 mod lease;
 mod long_spans;
 
@@ -328,7 +329,8 @@ fn counters_reset_daily_and_are_not_written_while_idle() {
     let labels: crate::prometheus::label::SeriesLabels = [("a".into(), "b".to_owned())].into();
     let mut add = |end: i64, value: Option<f64>| {
         let increases = value.map(|value| (labels.clone(), value)).into_iter().collect();
-        let samples = totals.add("x", increases, (end, 60_000)).into_iter();
+        totals.add([("x".to_owned(), increases)].into(), (end, 60_000));
+        let samples = totals.samples("x", (end, 60_000)).into_iter();
         samples
             .flat_map(|(_, samples)| samples)
             .map(|sample| (sample.value, sample.timestamp))

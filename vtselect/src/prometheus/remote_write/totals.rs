@@ -1,47 +1,43 @@
-//! Counter totals since midnight UTC. They depend only on the stored spans, so an interval has the same values no
-//! matter which node writes it, or how often.
+//! The values of the written counters. They start at 0 at midnight UTC, and then only increase. Times are in
+//! milliseconds.
 
+use super::evaluator::CounterValues;
 use super::message::PromSample;
 use crate::prometheus::label::SeriesLabels;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-const DAY_MILLIS: i64 = 86_400_000;
+pub(super) const DAY_MILLIS: i64 = 86_400_000;
 
 /// A counter without spans for this long is not written until it increases again.
 const IDLE_TIMEOUT_MILLIS: i64 = 900_000;
 
-/// The name of each counter rule, with the total of each of its series.
-pub(super) type TotalsByName = Vec<(String, Vec<(SeriesLabels, f64)>)>;
-
-/// The state of all counters at the end of an interval. Times are in milliseconds.
-#[derive(Clone, PartialEq, Debug, Default)]
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub(super) struct CounterTotals {
-    /// The end of that interval.
-    pub(super) until: Option<i64>,
+    /// The start of the first interval of the counters' day.
+    day_start: i64,
     /// Counters by metric name and labels.
     counters: BTreeMap<String, BTreeMap<SeriesLabels, CounterTotal>>,
 }
 
-#[derive(Clone, Copy, PartialEq, Debug)]
+#[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 struct CounterTotal {
     total: f64,
     /// The lowest value that may be written. See [`CounterTotals::set_minimums`].
     minimum: f64,
-    /// The end of the last interval in which it had spans.
-    last_active: i64,
+    /// The end of the last interval in which it had spans. `None` if it was never written.
+    last_active: Option<i64>,
+    /// The end of the last interval that followed a pause, and the value before it.
+    resumed: Option<(i64, f64)>,
 }
 
 impl CounterTotal {
-    fn new(total: f64, last_active: i64) -> Self {
-        Self {
-            total,
-            minimum: 0.0,
-            last_active,
-        }
-    }
-
     fn value(&self) -> f64 {
         self.total.max(self.minimum)
+    }
+
+    fn is_active(&self, end: i64) -> bool {
+        self.last_active.is_some_and(|last| end - last < IDLE_TIMEOUT_MILLIS)
     }
 }
 
@@ -52,71 +48,82 @@ pub(super) fn first_interval_start(end: i64, interval: i64) -> i64 {
 }
 
 impl CounterTotals {
-    /// Restores the counters as of `until`. `is_written` is true if they were written at that time.
-    pub(super) fn restore(until: i64, counters: TotalsByName, is_written: bool) -> Self {
-        let last_active = if is_written { until } else { i64::MIN };
-        let counter = |(labels, total)| (labels, CounterTotal::new(total, last_active));
-        let counters = counters.into_iter();
-        Self {
-            until: Some(until),
-            counters: counters
-                .map(|(name, totals)| (name, totals.into_iter().map(counter).collect()))
-                .collect(),
+    /// Adds increases to the samples of the interval that ends at `end`. An increase of 0 also counts as activity,
+    /// because empty buckets are part of a histogram.
+    pub(super) fn add(&mut self, increases: CounterValues, (end, interval): (i64, i64)) {
+        let day_start = first_interval_start(end, interval);
+        // A change of the interval can move the start of a day, but only by less than an interval.
+        if (day_start - self.day_start).abs() > DAY_MILLIS / 2 {
+            self.counters.clear();
+        }
+        self.day_start = day_start;
+        for (name, increases) in increases {
+            let counters = self.counters.entry(name).or_default();
+            for (labels, increase) in increases {
+                let counter = counters.entry(labels).or_default();
+                if !counter.is_active(end) {
+                    counter.resumed = Some((end, counter.value()));
+                }
+                counter.total += increase;
+                counter.last_active = Some(end);
+            }
+        }
+    }
+
+    /// Records that the server has not seen the current values.
+    pub(super) fn mark_unwritten(&mut self) {
+        for counter in self.counters.values_mut().flat_map(BTreeMap::values_mut) {
+            counter.last_active = None;
         }
     }
 
     /// Keeps the counters from falling below what was written at a stored position that counted spans by their start,
     /// including long spans that had not ended. Prometheus would take a lower value for a reset, and count the whole
     /// day again.
-    pub(super) fn set_minimums(&mut self, until: i64, written: TotalsByName) {
+    pub(super) fn set_minimums(&mut self, until: i64, written: CounterValues) {
         for (name, values) in written {
             let counters = self.counters.entry(name).or_default();
             for (labels, value) in values {
-                counters.entry(labels).or_insert(CounterTotal::new(0.0, until)).minimum = value;
+                let counter = counters.entry(labels).or_default();
+                counter.minimum = value;
+                counter.last_active = Some(until);
             }
         }
     }
 
-    /// Adds the increases of the interval that ends at `end`, and returns the samples of all active counters with this
-    /// name.
+    /// Raises the counters to the values that were written with other rules on the same day.
+    pub(super) fn continue_from(&mut self, written: Self) {
+        if (written.day_start - self.day_start).abs() > DAY_MILLIS / 2 {
+            return;
+        }
+        for (name, written) in written.counters {
+            let counters = self.counters.entry(name).or_default();
+            for (labels, written) in written {
+                let counter = counters.entry(labels).or_insert(written);
+                counter.total = counter.total.max(written.value());
+            }
+        }
+    }
+
+    /// Returns the samples of the active counters with this name, for the interval that ends at `end`.
     ///
     /// A counter that was not being written first gets a sample with its previous value, so that its increase is
     /// visible. That sample is placed just after the end of the previous interval, which may have a sample of its own.
-    /// An increase of 0 also counts as activity, because empty buckets are part of a histogram.
-    pub(super) fn add(
-        &mut self,
-        name: &str,
-        increases: Vec<(SeriesLabels, f64)>,
-        (end, interval): (i64, i64),
-    ) -> Vec<(SeriesLabels, Vec<PromSample>)> {
-        let counters = self.counters.entry(name.to_owned()).or_default();
-        if first_interval_start(end, interval) == end - interval {
-            counters.clear();
-        }
-        let mut samples = BTreeMap::new();
-        for (labels, increase) in increases.into_iter().filter(|(_, increase)| *increase >= 0.0) {
-            let counter = counters
-                .entry(labels.clone())
-                .or_insert(CounterTotal::new(0.0, i64::MIN));
-            if end.saturating_sub(counter.last_active) >= IDLE_TIMEOUT_MILLIS {
-                let before = PromSample {
-                    value: counter.value(),
-                    timestamp: end - interval + 1,
-                };
-                samples.insert(labels, vec![before]);
-            }
-            counter.total += increase;
-            counter.last_active = end;
-        }
-        let active = counters
-            .iter()
-            .filter(|(_, counter)| end.saturating_sub(counter.last_active) < IDLE_TIMEOUT_MILLIS);
-        for (labels, counter) in active {
-            samples.entry(labels.clone()).or_default().push(PromSample {
+    pub(super) fn samples(&self, name: &str, (end, interval): (i64, i64)) -> Vec<(SeriesLabels, Vec<PromSample>)> {
+        let mut series = Vec::new();
+        let counters = self.counters.get(name).into_iter().flatten();
+        for (labels, counter) in counters.filter(|(_, counter)| counter.is_active(end)) {
+            let resumed = counter.resumed.filter(|(time, _)| *time == end);
+            let before = resumed.map(|(_, value)| PromSample {
+                value,
+                timestamp: end - interval + 1,
+            });
+            let current = PromSample {
                 value: counter.value(),
                 timestamp: end,
-            });
+            };
+            series.push((labels.clone(), before.into_iter().chain([current]).collect()));
         }
-        samples.into_iter().collect()
+        series
     }
 }

@@ -12,9 +12,9 @@ use std::collections::BTreeMap;
 use tokio::task::JoinHandle;
 use tokio::time::Instant as VirtualInstant;
 
-/// A fake storage node that only stores the remote write lease.
+/// A fake storage node that only stores the remote write lease and the checkpoint.
 #[derive(Clone)]
-struct FakeLeaseStorage(Arc<Mutex<Option<ClusterState>>>);
+struct FakeLeaseStorage(Arc<Mutex<Option<ClusterState>>>, Arc<Mutex<Bytes>>);
 
 /// A select node's view of the fake cluster.
 struct FakeLeaseClusterView {
@@ -38,7 +38,7 @@ impl FakeLeaseStorage {
         let mut state = ClusterState::new(ClusterId(1), settings);
         state.members.insert(member.id, ClusterMember::from(member));
         state.remote_write_lease.until = until;
-        Self(Arc::new(Mutex::new(Some(state))))
+        Self(Arc::new(Mutex::new(Some(state))), Arc::default())
     }
 
     fn view(&self) -> Arc<FakeLeaseClusterView> {
@@ -71,6 +71,15 @@ impl StorageNode for FakeLeaseStorage {
         let mut state = self.0.lock();
         apply(&mut state, &ClusterCommand::AcquireRemoteWriteLease(lease)).unwrap();
         Ok(state.as_ref().unwrap().remote_write_lease)
+    }
+
+    async fn store_checkpoint(&self, checkpoint: Bytes) -> Result<(), WriteError> {
+        *self.1.lock() = checkpoint;
+        Ok(())
+    }
+
+    async fn load_checkpoint(&self) -> Result<Bytes, WriteError> {
+        Ok(self.1.lock().clone())
     }
 
     async fn query(&self, _: NodeQuery, _: QueryContext) -> Result<NodeResponseStream, QueryError> {
@@ -165,7 +174,7 @@ fn start_node(
 }
 
 #[tokio::test]
-async fn no_interval_is_lost_when_the_writing_node_dies() {
+async fn no_interval_is_lost_and_no_counter_decreases_when_the_writing_node_dies() {
     const MINUTES: i64 = 12;
     let now = i64::try_from(UnixNanos::now().0 / 1_000_000).unwrap();
     let first = now - now % 60_000 - (MINUTES + 3) * 60_000;
@@ -187,6 +196,8 @@ async fn no_interval_is_lost_when_the_writing_node_dies() {
     let dying = start_node(&url, &api, &storage, directories[0].path());
     written_until(4).await;
     dying.iter().for_each(JoinHandle::abort);
+    // Meanwhile, the spans of the first two minutes are erased.
+    let api = api_since(time(2), MINUTES as u8 - 2).await;
     let _other = start_node(&url, &api, &storage, directories[1].path());
     written_until(MINUTES).await;
 

@@ -1,0 +1,112 @@
+//! Stores the checkpoint of the counters: in the queue directory, or in a cluster on the storage nodes, where the next
+//! lease holder finds it.
+
+use super::counters::CounterCheckpoint;
+use super::error::RemoteWriteError;
+use bytes::Bytes;
+use common_base::atomic_file;
+use common_cluster::{ClusterView, StorageNode};
+use common_plan::contract::WriteError;
+use futures::future::join_all;
+use metrics::counter;
+use std::io::{self, Read as _};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Timeout of a request to a storage node.
+const RPC_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(super) enum CheckpointStore {
+    File(PathBuf),
+    /// Every storage node has a copy.
+    Cluster(Arc<dyn ClusterView>),
+}
+
+impl CheckpointStore {
+    /// Returns the latest checkpoint, if there is an intact one.
+    pub(super) async fn load(&self) -> Result<Option<CounterCheckpoint>, RemoteWriteError> {
+        let copies = match self {
+            Self::File(path) => match std::fs::read(path) {
+                Ok(bytes) => vec![Bytes::from(bytes)],
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+                Err(error) => {
+                    let path = path.clone();
+                    return Err(RemoteWriteError::Io { path, error });
+                }
+            },
+            Self::Cluster(view) => call_all(view, |node| async move { node.load_checkpoint().await }).await?,
+        };
+        let checkpoints = copies.iter().filter(|copy| !copy.is_empty()).filter_map(|copy| {
+            let warn = |error: &io::Error| tracing::warn!(%error, "ignoring a corrupt remote write checkpoint");
+            decode(copy).inspect_err(warn).ok()
+        });
+        Ok(checkpoints.max_by_key(|checkpoint| checkpoint.until))
+    }
+
+    /// Stores a checkpoint. A failure does not stop the samples, because the next writer can also continue from an
+    /// older one.
+    pub(super) async fn store(&self, checkpoint: &CounterCheckpoint) {
+        if let Err(error) = self.try_store(checkpoint).await {
+            counter!("vt_remote_write_errors_total").increment(1);
+            tracing::warn!(%error, "cannot store the remote write checkpoint");
+        }
+    }
+
+    async fn try_store(&self, checkpoint: &CounterCheckpoint) -> io::Result<()> {
+        let bytes = encode(checkpoint)?;
+        match self {
+            Self::File(path) => atomic_file::write(path, &bytes),
+            Self::Cluster(view) => {
+                let store = |node: Arc<dyn StorageNode>| {
+                    let bytes = bytes.clone();
+                    async move { node.store_checkpoint(bytes).await }
+                };
+                call_all(view, store).await.map(drop).map_err(io::Error::other)
+            }
+        }
+    }
+}
+
+/// Calls all storage nodes, and returns their responses if at least half of them succeeded. A majority
+/// would stop remote write in clusters that still answer queries.
+async fn call_all<T, F: Future<Output = Result<T, WriteError>>>(
+    view: &Arc<dyn ClusterView>,
+    call: impl Fn(Arc<dyn StorageNode>) -> F,
+) -> Result<Vec<T>, RemoteWriteError> {
+    let state = view.state();
+    let members = state.as_ref().map_or(0, |state| state.members.len());
+    let mut calls = Vec::new();
+    for id in state.iter().flat_map(|state| state.members.keys()) {
+        if let Some(node) = view.node(*id) {
+            calls.push(tokio::time::timeout(RPC_TIMEOUT, call(node)));
+        }
+    }
+    let mut responses = Vec::new();
+    let mut last_error = WriteError::Unavailable("storage nodes are not responding".to_owned());
+    for outcome in join_all(calls).await.into_iter().flatten() {
+        match outcome {
+            Ok(response) => responses.push(response),
+            Err(error) => last_error = error,
+        }
+    }
+    if responses.len() * 2 >= members.max(1) {
+        Ok(responses)
+    } else {
+        Err(RemoteWriteError::Checkpoint(last_error))
+    }
+}
+
+/// Snappy's frame format adds checksums.
+fn encode(checkpoint: &CounterCheckpoint) -> io::Result<Bytes> {
+    let plain = postcard::to_stdvec(checkpoint).map_err(io::Error::other)?;
+    let mut bytes = Vec::new();
+    snap::read::FrameEncoder::new(plain.as_slice()).read_to_end(&mut bytes)?;
+    Ok(bytes.into())
+}
+
+fn decode(bytes: &[u8]) -> io::Result<CounterCheckpoint> {
+    let mut plain = Vec::new();
+    snap::read::FrameDecoder::new(bytes).read_to_end(&mut plain)?;
+    postcard::from_bytes(&plain).map_err(io::Error::other)
+}

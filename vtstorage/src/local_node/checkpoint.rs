@@ -1,0 +1,41 @@
+//! This node's copy of the remote write checkpoint. It changes every interval and grows with the number of series, so
+//! it is not part of the Raft state.
+
+use bytes::Bytes;
+use common_base::atomic_file;
+use common_plan::contract::WriteError;
+use std::io;
+use std::path::{Path, PathBuf};
+
+const FILE_NAME: &str = "remote-write-checkpoint";
+
+pub(super) struct CheckpointFile(PathBuf);
+
+impl CheckpointFile {
+    pub(super) fn new(directory: &Path) -> Self {
+        Self(directory.join(FILE_NAME))
+    }
+
+    pub(super) async fn store(&self, checkpoint: Bytes) -> Result<(), WriteError> {
+        self.access(move |path| atomic_file::write(path, &checkpoint)).await
+    }
+
+    /// Returns no bytes if there is no checkpoint.
+    pub(super) async fn load(&self) -> Result<Bytes, WriteError> {
+        let read = |path: &Path| match std::fs::read(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            read => read,
+        };
+        self.access(read).await.map(Bytes::from)
+    }
+
+    async fn access<T: Send + 'static>(
+        &self,
+        operation: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, WriteError> {
+        let path = self.0.clone();
+        let result = tokio::task::spawn_blocking(move || operation(&path)).await;
+        let result = result.unwrap_or_else(|error| Err(error.into()));
+        result.map_err(|error| WriteError::Unavailable(format!("{FILE_NAME}: {error}")))
+    }
+}
