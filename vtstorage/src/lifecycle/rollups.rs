@@ -14,8 +14,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
-use vtstorage_engine::leaf::{ColdPartitions, ReaderRole, RollupKind, RollupMaintenance, RollupSources};
+use vtstorage_engine::leaf::{
+    ColdPartitions, ReaderRole, RollupKind, RollupMaintenance, RollupSources, UnreadPartitions,
+};
 use vtstorage_engine::store::Engine;
+use vtstorage_object_storage::COLD_EPOCH;
 
 /// Limits the pause that a slow round asks for.
 const MAX_PAUSE: Duration = Duration::from_secs(60);
@@ -179,5 +182,9 @@ impl RollupSources for NodeRollupSources<'_> {
         context: &QueryContext,
     ) -> Result<Option<ColdPartitions>, QueryError> {
         self.tiering.cold_partitions_for_job(plan, extent, context).await
+    }
+
+    fn unread_partitions(&self, plan: &QueryPlan, extent: &Extent) -> Option<Arc<dyn UnreadPartitions>> {
+        self.tiering.unread_partitions(plan, Some(&extent.slots_at(COLD_EPOCH)))
     }
 }

@@ -219,10 +219,10 @@ impl LeafQuery {
 
     /// Returns a query that also sees the epochs of its slots that the node stores, but is not queried for.
     pub(super) fn with_all_epochs(&self) -> Result<Self, QueryError> {
-        Ok(Self {
-            extent: self.extent.as_ref().map(ExtentFilter::with_all_epochs),
-            ..self.for_other_plan(self.plan.clone(), self.context.clone())?
-        })
+        let mut query = self.for_other_plan(self.plan.clone(), self.context.clone())?;
+        query.extent = self.extent.as_ref().map(ExtentFilter::with_all_epochs);
+        query.distant_search.unread.clone_from(&self.distant_search.unread);
+        Ok(query)
     }
 
     /// Restricts a cluster query to some of its slots, in all epochs. Its view stays the same.

@@ -337,7 +337,7 @@ impl TieringService {
         let scope = ColdReadScope::for_shape(&query.plan.shape);
         let mut runs = self.select_runs(query, tiering, first_local_day, scope);
         if runs.is_empty() {
-            let Some(unread) = self.unread_partitions(query) else {
+            let Some(unread) = self.unread_partitions(&query.plan, query.slots().as_ref()) else {
                 return self.query_local(query, first_local_day, None).await;
             };
             // Traces are located before the first part is sent, so the query can still restart.
@@ -466,18 +466,17 @@ impl TieringService {
     }
 
     /// Returns the newest partitions that exist only in object storage, if the query could miss their long traces.
-    fn unread_partitions(&self, query: &TieredQuery) -> Option<Arc<dyn UnreadPartitions>> {
-        let bucket = self.bucket.as_ref().filter(|_| query.plan.shape.needs_whole_traces())?;
+    pub(crate) fn unread_partitions(
+        &self,
+        plan: &QueryPlan,
+        slots: Option<&SlotSet>,
+    ) -> Option<Arc<dyn UnreadPartitions>> {
+        let bucket = self.bucket.as_ref().filter(|_| plan.shape.needs_whole_traces())?;
         let tiering = self.engine.cold_partitions();
-        let days = self.engine.tenant_first_day(query.plan.tenant)..tiering.first_day_on_disk;
+        let days = self.engine.tenant_first_day(plan.tenant)..tiering.first_day_on_disk;
         let is_checked = |day| days.contains(&day) && day + CHECKED_UNREAD_DAYS >= days.end;
-        let runs = visible_runs(
-            &tiering,
-            Some(&self.engine.downsampling()),
-            is_checked,
-            query.slots().as_ref(),
-        );
-        (!runs.is_empty()).then(|| bucket.unread_partitions(query.plan.tenant, runs))
+        let runs = visible_runs(&tiering, Some(&self.engine.downsampling()), is_checked, slots);
+        (!runs.is_empty()).then(|| bucket.unread_partitions(plan.tenant, runs))
     }
 
     /// Queries local partitions only. Excludes the local copies of partitions that this or another node reads from

@@ -4,7 +4,7 @@
 //! and the service graph both use these.
 //!
 //! [`FragmentSearch`] decides how far the graph has to search. A child can start at any time after its parent, so it
-//! searches all later partitions. Looking up every trace in the earlier ones too would make the cost of a query of recent
+//! searches the later partitions. Looking up every trace in the earlier ones too would make the cost of a query of recent
 //! data grow with the retention. So before the *horizon*, which `--storage.maxTraceDuration` sets, it looks up only the
 //! traces that have no recent root.
 
@@ -30,6 +30,7 @@ use hashbrown::{HashMap, HashSet};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, BlockRows, StoredBlock};
 use vtstorage_format::rows::{RowSet, RowSource as _};
@@ -46,6 +47,10 @@ const MEMORY_LIMIT_DIVISOR: usize = 8;
 /// A smaller block counts as this many traces, because callers also keep some state per block.
 const MIN_TRACES_PER_BLOCK: usize = 512;
 
+/// Later partitions are searched at least this far, which covers the default retention. Without a limit, the cost of
+/// building all rollups would grow with the square of the retention. A later child still finds its parent.
+const MIN_CHILD_DISTANCE: Duration = Duration::from_hours(10 * 24);
+
 /// A trace in more blocks than this, such as that of an endless loop, would make each search read all of them. Only
 /// its fragments close to the wanted ones are found, and the earliest one, which has the root.
 const MAX_BLOCKS_PER_TRACE: usize = 1_024;
@@ -58,6 +63,11 @@ pub(super) fn report_endless_trace(query: &LeafQuery) {
     );
 }
 
+/// Returns how long after a span its children are searched for.
+pub(super) fn child_distance(query: &LeafQuery) -> Duration {
+    (query.max_trace_duration).map_or(Duration::MAX, |limit| limit.max(MIN_CHILD_DISTANCE))
+}
+
 /// Returns the time range in which most other spans of the traces in `starts` are.
 pub(super) fn with_margin(starts: TimeRange) -> TimeRange {
     starts.widened(CHILD_SEARCH_MARGIN)
@@ -68,17 +78,20 @@ pub(super) fn max_traces_per_search(query: &LeafQuery) -> usize {
     (query.context.memory_limit() / MEMORY_LIMIT_DIVISOR / TRACE_BYTES).clamp(1, MAX_TRACES_PER_SEARCH)
 }
 
-/// Divides `blocks` into runs whose traces fit into one search.
+/// Divides `blocks` into runs whose traces fit into one search. A run has one day, because its search covers the
+/// partitions around all of its blocks.
 pub(super) fn blocks_per_search<'b>(
     query: &LeafQuery,
     mut blocks: &'b [Arc<StoredBlock>],
 ) -> impl Iterator<Item = &'b [Arc<StoredBlock>]> + use<'b> {
     let max_traces = max_traces_per_search(query);
     std::iter::from_fn(move || {
-        let sizes = (blocks.iter()).map(|block| MIN_TRACES_PER_BLOCK.max(block.summary.traces as usize));
+        let day = blocks.first()?.day;
+        let of_day = blocks.iter().take_while(|block| block.day == day);
+        let sizes = of_day.map(|block| MIN_TRACES_PER_BLOCK.max(block.summary.traces as usize));
         let run;
         (run, blocks) = blocks.split_at(fitting_prefix_len(sizes, max_traces));
-        (!run.is_empty()).then_some(run)
+        Some(run)
     })
 }
 
@@ -181,9 +194,17 @@ impl FragmentSearch {
         })
     }
 
-    /// Finds all fragments of `wanted`.
-    pub(super) fn complete(query: &Arc<LeafQuery>, wanted: &[&WantedTraces]) -> Result<Self, StorageError> {
-        Self::in_ranges(query, wanted, &[TimeRange::ALL], |_| true)
+    /// Finds all fragments of `wanted`. The caller may know that none starts after `last_start`.
+    pub(super) fn complete(
+        query: &Arc<LeafQuery>,
+        wanted: &[&WantedTraces],
+        last_start: UnixNanos,
+    ) -> Result<Self, StorageError> {
+        let ends = wanted
+            .iter()
+            .map(|wanted| wanted.starts.end.saturating_add(child_distance(query)));
+        let end = ends.max().map_or(last_start, |end| end.min(last_start));
+        Self::in_ranges(query, wanted, &[TimeRange::new(UnixNanos(0), end)], |_| true)
     }
 
     /// Finds the fragments of `wanted` in their own sources, and in the selected blocks that overlap `ranges`.
@@ -210,17 +231,20 @@ impl FragmentSearch {
         blocks.extend(wanted.iter().filter_map(|wanted| wanted.all.origin.clone()));
         search.read_blocks(blocks)?;
 
+        let recent = TimeRange::new(near.start, UnixNanos::MAX);
+        let early = wanted.iter().flat_map(|wanted| &wanted.early);
+        let early: HashSet<u64> = early.map(TraceId::hash).collect();
+        let mut unresolved = Vec::from_iter(0..search.traces.len());
+        unresolved.retain(|trace| !search.has_root_in(*trace, recent) || early.contains(&search.traces.hash(*trace)));
+        let hashes = Vec::from_iter(unresolved.iter().map(|trace| search.traces.hash(*trace)));
+        query.check_unread(|unread| !hashes.is_empty() && unread.has_any_trace(&hashes))?;
+
         let earlier = ranges.iter().copied().filter(|range| range.start < horizon);
         let Some(earlier) = earlier.reduce(TimeRange::hull) else {
             return Ok(search);
         };
         let earlier = TimeRange::new(earlier.start, earlier.end.min(horizon));
-        let recent = TimeRange::new(near.start, UnixNanos::MAX);
-        let early = wanted.iter().flat_map(|wanted| &wanted.early);
-        let early: HashSet<u64> = early.map(TraceId::hash).collect();
-        let unresolved = (0..search.traces.len())
-            .filter(|trace| !search.has_root_in(*trace, recent) || early.contains(&search.traces.hash(*trace)));
-        let found = look_up_blocks(query, earlier, &search.traces, unresolved.collect())?;
+        let found = look_up_blocks(query, earlier, &search.traces, unresolved)?;
         let mut blocks = search.blocks_to_read(found, near);
         blocks.retain(|block| is_selected(block));
         search.read_blocks(blocks)?;

@@ -20,6 +20,8 @@ pub(in crate::leaf) struct WantedTraces {
     pub(in crate::leaf) early: Vec<TraceId>,
     /// When the spans of the other traces start.
     pub(in crate::leaf) starts: TimeRange,
+    /// The first start of all traces.
+    pub(in crate::leaf) earliest_start: UnixNanos,
 }
 
 impl WantedTraces {
@@ -58,12 +60,15 @@ impl WantedTraces {
         Self::new(traces.collect(), None, UnixNanos(last_start))
     }
 
+    /// True if a search for the traces of `blocks` covers the same partitions as one for these.
+    pub(in crate::leaf) fn is_on_day_of(&self, blocks: &[Arc<StoredBlock>]) -> bool {
+        blocks.iter().all(|block| block.day == self.starts.start.day())
+    }
+
     /// `traces` has the id and the first start of each trace.
     fn new(traces: Vec<(TraceId, u64)>, origin: Option<Arc<StoredBlock>>, last_start: UnixNanos) -> Option<Self> {
         let mut starts: Vec<u64> = traces.iter().map(|(_, start)| *start).collect();
-        if starts.is_empty() {
-            return None;
-        }
+        let earliest_start = UnixNanos(*starts.iter().min()?);
         let (_, usual, _) = starts.select_nth_unstable(traces.len() / TRACES_PER_EARLY_TRACE);
         let limit = UnixNanos(*usual).saturating_sub(CHILD_SEARCH_MARGIN).0;
         let first_start = starts.into_iter().filter(|start| *start >= limit).min()?;
@@ -73,6 +78,7 @@ impl WantedTraces {
             all: FoundTraces { ids, origin },
             early: early.map(|(id, _)| *id).collect(),
             starts: TimeRange::new(UnixNanos(first_start), last_start.max(UnixNanos(first_start))),
+            earliest_start,
         })
     }
 }

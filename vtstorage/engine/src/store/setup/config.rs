@@ -176,7 +176,8 @@ pub struct StorageConfig {
     pub storage_query_threads: usize,
 
     /// How far before its time range a query looks for the other spans of every trace, to evaluate conditions on whole
-    /// traces and to summarize the traces that it finds. It looks further only for traces that have no root since then.
+    /// traces, to summarize the traces that it finds and to find calls between services. It looks further only for traces
+    /// that have no root since then.
     /// Lookups by trace id, retention rules and erasures always see all spans of a trace. 0: search all partitions for
     /// every trace, so the cost of these queries grows with the retention
     #[arg(long = "storage.maxTraceDuration", default_value = "1d")]

@@ -68,11 +68,11 @@ pub(super) async fn find_crossing(
 }
 
 /// Returns the time range with a margin. A part does not list a trace whose root is in the same block. If it lacks a
-/// span in between, the part that has this span must list the trace.
+/// span in between, the part that has this span must list the trace. A child can start at any later time.
 fn relevant_starts(split: &SplitParts) -> TimeRanges {
     let longest_block = split.parts.iter().map(|part| part.inventory.longest_block).max();
     let margin = longest_block.unwrap_or_default().saturating_add(CHILD_SEARCH_MARGIN);
-    TimeRanges::from(split.range).widened(margin, margin)
+    TimeRanges::from(split.range).widened(margin, Duration::MAX)
 }
 
 /// Like [`SplitPart::starts`], without sparse days. A margin includes the spans that arrive during the query.

@@ -3,6 +3,7 @@
 use super::batch::{BatchSource, JoinBatch};
 use super::{CallSink, RunningGraphQuery, local, map_in_parallel};
 use crate::leaf::fragments::{FragmentSearch, WantedTraces, blocks_per_search};
+use common_model::time::UnixNanos;
 use std::cmp::Reverse;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -19,30 +20,35 @@ struct Target {
 /// Adds the calls of `blocks` and of the heads.
 pub(super) fn add_calls(graph: &Arc<RunningGraphQuery>, mut blocks: Vec<Arc<StoredBlock>>) -> Result<(), StorageError> {
     let query = &graph.query;
-    // The heads go with the first batch, and share most traces with the newest blocks.
+    // The heads share most traces with the newest blocks.
     blocks.sort_by_key(|block| Reverse(block.summary.max_start));
     let mut heads = WantedTraces::in_heads(query, query.plan.range).map(|traces| Target { rows: None, traces });
     for blocks in blocks_per_search(query, &blocks) {
         let shared = graph.clone();
         let selected = map_in_parallel(query, blocks.to_vec(), move |block| select_matching(&shared, block))?;
-        add_batch(graph, selected.into_iter().chain([heads.take()]).flatten().collect())?;
+        let heads = heads.take_if(|heads| heads.traces.is_on_day_of(blocks));
+        add_batch(graph, selected.into_iter().chain([heads]).flatten().collect())?;
     }
     add_batch(graph, Vec::from_iter(heads))
 }
 
 fn add_batch(graph: &Arc<RunningGraphQuery>, targets: Vec<Target>) -> Result<(), StorageError> {
-    if targets.is_empty() {
+    let last_start = |target: &Target| match &target.rows {
+        Some((block, _)) => graph.coverage.last_related_start(block),
+        None => UnixNanos::MAX,
+    };
+    let Some(last_start) = targets.iter().map(last_start).max() else {
         return Ok(());
-    }
+    };
     let wanted = Vec::from_iter(targets.iter().map(|target| &target.traces));
     let search = match &graph.sink {
         // A rollup also depends on the spans that a later extent may include.
         CallSink::Rollup { partners, .. } => {
-            let search = FragmentSearch::complete(&Arc::new(graph.query.with_all_epochs()?), &wanted)?;
+            let search = FragmentSearch::complete(&Arc::new(graph.query.with_all_epochs()?), &wanted, last_start)?;
             partners.lock().add(&search);
             search
         }
-        CallSink::Totals(_) | CallSink::Rows(_) => FragmentSearch::complete(&graph.query, &wanted)?,
+        CallSink::Totals(_) | CallSink::Rows(_) => FragmentSearch::complete(&graph.query, &wanted, last_start)?,
     };
     let mut sources = BatchSource::all(&graph.query, &search);
     for target in targets {

@@ -69,6 +69,8 @@ pub(super) struct UncountedRows {
     pub(super) part: Option<Arc<SlotPart>>,
     /// `None` for all rows of these slots.
     pub(super) remaining: Option<Arc<RemainingRows>>,
+    /// Their calls depend on no span that starts later.
+    pub(super) last_related_start: UnixNanos,
 }
 
 /// What remains of the blocks that were counted in part.
@@ -76,6 +78,7 @@ pub(super) struct UncountedRows {
 pub(in crate::leaf::aggregate) struct RollupCoverage {
     /// A tree that has counted all its rows of a block has no entry.
     partial: HashMap<(Date, BlockId), Vec<UncountedRows>>,
+    last_related_starts: HashMap<(Date, BlockId), UnixNanos>,
 }
 
 impl RemainingRows {
@@ -101,12 +104,14 @@ impl RemainingRows {
 impl RollupCoverage {
     /// Records that a block must be scanned for these rows. Each tree may call this once per block.
     pub(super) fn insert(&mut self, block: &StoredBlock, mut rows: UncountedRows) {
+        let key = (block.day, block.id);
+        let last_start = self.last_related_starts.entry(key).or_insert(rows.last_related_start);
+        *last_start = rows.last_related_start.max(*last_start);
         rows.remaining
             .take_if(|remaining| covers(&remaining.starts, block.summary.starts()));
         if rows.part.is_none() && rows.remaining.is_none() {
             return;
         }
-        let key = (block.day, block.id);
         let part_count = rows.part.as_ref().map_or(1, |part| part.part_count);
         let parts = self.partial.entry(key).or_default();
         parts.push(rows);
@@ -114,6 +119,13 @@ impl RollupCoverage {
         if parts.len() == part_count && parts.iter().all(|rows| rows.remaining.is_none()) {
             self.partial.remove(&key);
         }
+    }
+
+    /// Returns a time after which no span starts that the remaining calls of a block depend on. A rollup knows this, and
+    /// spares the scan at the start of a long range a search in every later partition.
+    pub(in crate::leaf::aggregate) fn last_related_start(&self, block: &StoredBlock) -> UnixNanos {
+        let known = self.last_related_starts.get(&(block.day, block.id));
+        known.copied().unwrap_or(UnixNanos::MAX)
     }
 
     /// True if some rows of a block to scan were counted from a rollup.

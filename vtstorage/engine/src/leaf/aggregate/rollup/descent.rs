@@ -3,7 +3,7 @@
 use super::correction::corrected_rollup;
 use super::coverage::{RollupCoverage, SlotPart, UncountedRows};
 use super::evaluate::CellEvaluator;
-use super::late_spans::{LateEffect, LateSpans, late_effects};
+use super::late_spans::{LateChange, LateEffect, LateSpans, late_effects};
 use super::plan::RollupPlan;
 use super::read::{self, LoadedRollup};
 use super::validity::BlockResolver;
@@ -12,7 +12,7 @@ use crate::leaf::fanout::map_in_parallel;
 use crate::leaf::fragments::report_endless_trace;
 use crate::leaf::query::LeafQuery;
 use crate::store::{RollupNode, RollupStore};
-use common_model::time::TimeRange;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::schedule::maybe_yield;
 use std::sync::Arc;
 use std::time::Instant;
@@ -34,6 +34,17 @@ impl RollupRequest {
             Some(remaining) => remaining.overlaps(starts),
             None => query.plan.range.overlaps(starts.start, starts.end),
         }
+    }
+
+    /// Records the result of the check for late spans. The rollup then knows all blocks that its calls depend on.
+    fn set_late_change(&mut self, change: LateChange) {
+        let rollup = &self.node.rollup;
+        if let (Some(context), Some(_)) = (&rollup.scope.context, &rollup.contents) {
+            let known = context.partners.keys().iter().map(|(day, _)| day);
+            let days = known.chain(change.partners.iter().map(|block| block.day));
+            self.rows.last_related_start = days.fold(rollup.scope.starts.end.day(), Ord::max).end();
+        }
+        self.correction = Some(change.correction).filter(|correction| !correction.is_empty());
     }
 
     /// Returns `None` if the rollup has nothing that the plan can use.
@@ -86,6 +97,7 @@ pub(in crate::leaf::aggregate) fn add_rollups(
             let rows = UncountedRows {
                 part: SlotPart::from_tree(query, tree),
                 remaining: None,
+                last_related_start: UnixNanos::MAX,
             };
             for block in tree.uncovered.iter().filter_map(|key| resolver.find(key)) {
                 blocks.push(block);
@@ -99,16 +111,14 @@ pub(in crate::leaf::aggregate) fn add_rollups(
         let (mut usable, mut finished): (Vec<_>, Vec<_>) = requests.drain(..).partition(has_same_context);
         let rollups = usable.iter().map(|request| request.node.rollup.as_ref()).collect();
         let mut effects = late_effects(query, rollups, &index, LateSpans::All)?;
-        finished.extend(
-            usable.extract_if(.., |request| match effects.remove(&request.node.rollup.number) {
-                Some(LateEffect::Corrected(change)) => {
-                    request.correction = Some(change.correction).filter(|correction| !correction.is_empty());
-                    false
-                }
-                Some(LateEffect::Outdated) => true,
-                None => false,
-            }),
-        );
+        finished.extend(usable.extract_if(.., |request| {
+            match effects.remove(&request.node.rollup.number) {
+                Some(LateEffect::Outdated) => return true,
+                Some(LateEffect::Corrected(change)) => request.set_late_change(change),
+                None => request.set_late_change(LateChange::default()),
+            }
+            false
+        }));
         finished.extend(add_in_parallel(query, store, &plan, usable, total)?);
         for request in finished {
             if request.rows.remaining.is_some() && request.node.rollup.scope.has_endless_trace() {

@@ -10,7 +10,7 @@
 
 use crate::leaf::aggregate::graph::calls_of_traces;
 use crate::leaf::fanout::map_in_parallel;
-use crate::leaf::fragments::{FragmentSearch, WantedTraces, blocks_per_search, with_margin};
+use crate::leaf::fragments::{FragmentSearch, WantedTraces, blocks_per_search, child_distance, with_margin};
 use crate::leaf::query::LeafQuery;
 use crate::store::{Rollup, RollupIndex};
 use common_cluster::SlotSet;
@@ -258,7 +258,8 @@ impl LateSpanCheck<'_> {
         for blocks in blocks_per_search(query, &late_blocks) {
             let shared = query.clone();
             let late = map_in_parallel(query, blocks.to_vec(), move |block| traces_of_block(&shared, &block))?;
-            let late = Vec::from_iter(late.into_iter().chain([heads.take()]).flatten());
+            let heads = heads.take_if(|heads| heads.is_on_day_of(blocks));
+            let late = Vec::from_iter(late.into_iter().chain([heads]).flatten());
             self.search_rollups(&late, &mut touched, effects)?;
         }
         self.search_rollups(heads.as_slice(), &mut touched, effects)?;
@@ -272,10 +273,13 @@ impl LateSpanCheck<'_> {
         touched: &mut TouchedTraces,
         effects: &mut LateEffects,
     ) -> Result<(), StorageError> {
-        if late.is_empty() {
+        let Some(earliest) = late.iter().map(|traces| traces.earliest_start).min() else {
             return Ok(());
-        }
-        let ranges = TimeRange::disjoint_union(self.rollups.iter().map(|rollup| rollup.scope.starts).collect());
+        };
+        // A scan of an earlier rollup's blocks would not find these spans either.
+        let since = earliest.saturating_sub(child_distance(&self.query));
+        let ranges = self.rollups.iter().map(|rollup| rollup.scope.starts);
+        let ranges = TimeRange::disjoint_union(ranges.filter(|starts| starts.end >= since).collect());
         let is_counted = |block: &StoredBlock| self.counted_blocks.contains(key_of(block));
         let search = FragmentSearch::in_ranges(&self.searched, &Vec::from_iter(late), &ranges, is_counted)?;
         self.mark_endless_traces(&search, effects);

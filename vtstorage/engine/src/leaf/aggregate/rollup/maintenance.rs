@@ -9,7 +9,7 @@ use super::validity::{BlockResolver, block_versions};
 use super::{CallRollupBuilder, budget, errors, spans};
 use crate::leaf::aggregate::graph::{self, CallRollupOutcome};
 use crate::leaf::query::LeafQuery;
-use crate::leaf::{ColdPartitions, CorruptionFlag};
+use crate::leaf::{ColdPartitions, CorruptionFlag, NEEDS_UNREAD_PARTITIONS, UnreadPartitions};
 use crate::store::{BuildTicket, Engine, RollupStore, SeenDays, background};
 use common_base::memory::MemoryConsumer;
 use common_cluster::{Extent, SlotSet};
@@ -78,6 +78,11 @@ pub trait RollupSources: Sync {
         extent: &Extent,
         context: &QueryContext,
     ) -> Result<Option<ColdPartitions>, QueryError>;
+
+    /// Returns the partitions in object storage that a query of recent data checks for the beginnings of its traces.
+    fn unread_partitions(&self, _plan: &QueryPlan, _extent: &Extent) -> Option<Arc<dyn UnreadPartitions>> {
+        None
+    }
 }
 
 /// The work of one round.
@@ -317,6 +322,9 @@ impl RollupMaintenance {
         let mut query = LeafQuery::new(plan, context.clone(), view, index.clone(), self.pool.clone())?;
         query.adjacency = index.adjacency();
         query.max_trace_duration = index.max_trace_duration();
+        if range.start > UnixNanos(0) && cold.as_ref().is_some_and(|cold| cold.blocks.is_empty()) {
+            query.distant_search.unread = sources.unread_partitions(&query.plan, &extent);
+        }
         let mut query = query.restrict(extent, corruption.clone());
         if let Some(cold) = cold {
             ColdPartitions { pool: None, ..cold }.add_to(&mut query);
@@ -421,7 +429,7 @@ impl RollupMaintenance {
                 return self.with_query((tenant, kind), extent, day, sources, run).await;
             }
         };
-        let run_build = |blocks: Vec<BlockVersion>, is_skipped: bool| {
+        let run_build = |blocks: Vec<BlockVersion>, is_skipped: bool, range: TimeRange| {
             let build = RollupBuild {
                 store: self.engine.rollups().clone(),
                 ticket: self.engine.rollups().build_ticket(),
@@ -432,11 +440,16 @@ impl RollupMaintenance {
                 is_skipped,
             };
             let run = move |query: LeafQuery, corruption: &CorruptionFlag| build.run(query, corruption);
-            self.with_query((tenant, kind), extent.clone(), day, sources, run)
+            self.with_query((tenant, kind), extent.clone(), range, sources, run)
         };
         let mut skipped = Vec::new();
         while !blocks.is_empty() {
-            let huge_trace_blocks = run_build(blocks.clone(), false).await?;
+            let huge_trace_blocks = match run_build(blocks.clone(), false, day).await {
+                Err(QueryError::Unavailable(reason)) if reason == NEEDS_UNREAD_PARTITIONS => {
+                    run_build(blocks.clone(), false, TimeRange::new(UnixNanos(0), day.end)).await?
+                }
+                outcome => outcome?,
+            };
             if huge_trace_blocks.is_empty() {
                 break;
             }
@@ -449,7 +462,7 @@ impl RollupMaintenance {
                 blocks = skipped.len(),
                 "a trace is too large for a rollup; service graph queries scan its blocks"
             );
-            run_build(skipped, true).await?;
+            run_build(skipped, true, day).await?;
         }
         Ok(())
     }

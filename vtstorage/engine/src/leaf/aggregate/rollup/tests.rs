@@ -1,6 +1,7 @@
 //! Compares the results of plans with and without rollups, on the same view of a real store.
 
 mod dimensions;
+mod distant_spans;
 mod errors;
 mod huge_trace;
 mod late_spans;
@@ -167,16 +168,25 @@ async fn run(
     let pool = engine.query_pool().clone();
     let query = LeafQuery::new(plan.clone(), context.clone(), engine.view(), index, pool).unwrap();
     let mut query = query.restrict(extent.clone(), CorruptionFlag::default());
+    query.max_trace_duration = engine.block_finder().max_trace_duration();
+    query.adjacency = engine.block_finder().adjacency();
     query.rollups = uses_rollups.then(|| engine.rollups().clone());
     let parts: Vec<_> = execute::start_local(query).unwrap().try_collect().await.unwrap();
-    let [QueryResult::Groups { groups, .. }] = parts.as_slice() else {
+    let [result] = parts.as_slice() else {
         panic!("{parts:?}");
+    };
+    (groups_by_key(result), context.rollup_rows().read())
+}
+
+fn groups_by_key(result: &QueryResult) -> BTreeMap<String, Vec<State>> {
+    let QueryResult::Groups { groups, .. } = result else {
+        panic!("{result:?}");
     };
     let entry = |group| {
         let key: Vec<_> = groups.key(group).collect();
         (format!("{key:?}"), groups.group_states(group))
     };
-    ((0..groups.len()).map(entry).collect(), context.rollup_rows().read())
+    (0..groups.len()).map(entry).collect()
 }
 
 /// Asserts that rollups do not change the result, and returns the number of rows that came from them.

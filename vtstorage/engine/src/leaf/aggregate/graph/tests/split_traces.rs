@@ -11,7 +11,7 @@ use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
 use common_model::span::{Resource, Span, SpanKind, StatusCode};
 use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use common_model::value::Attribute;
-use common_plan::contract::QueryContext;
+use common_plan::contract::{CaveatReason, QueryContext};
 use common_plan::query::graph::{CallFunction, PEER_SERVICE_KEYS, ServiceGraphQuery};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
 use futures::StreamExt as _;
@@ -157,6 +157,7 @@ impl FakeStore {
         let blocks = self.blocks.iter().map(|(block, _)| block.clone()).collect();
         let view = StoreView::from_parts(heads, blocks, PartitionCatalog::new(0).into());
         let mut query = LeafQuery::new(plan.clone(), context, view, index, POOL.clone()).unwrap();
+        query.max_trace_duration = Some(Duration::from_hours(24));
         if let Some(slots) = slots {
             let epochs = (Epoch(0), Epoch(1));
             let ranges = vec![ExtentRange { epochs, slots }];
@@ -292,24 +293,44 @@ fn superseded_rows_invalidate_the_calls_of_their_children() {
 
 #[test]
 fn calls_cross_midnight_and_gaps_of_hours() {
-    for (gap, uses_index) in [(SECOND, false), (3 * HOUR, true)] {
+    for gap in [SECOND, 3 * HOUR] {
         let mut store = FakeStore::default();
         let start = MIDNIGHT - gap - gap / 2;
         traces(0..5, start, gap)
             .into_iter()
             .for_each(|spans| store.flush(spans));
-        assert_eq!(store.check(TimeRange::ALL).index_lookups > 0, uses_index);
+        store.check(TimeRange::ALL);
         store.check(between(MIDNIGHT, MIDNIGHT + NANOS_PER_DAY));
         store.check(between(start + 4 * gap, start + 4 * gap));
     }
 }
 
 #[test]
-fn a_child_shortly_after_the_range_is_paired_with_its_client() {
+fn calls_do_not_depend_on_when_each_service_starts() {
+    let distances = [-23, -1, 0, 2, 30, 200].map(|hours: i64| hours * HOUR.cast_signed());
+    for cart_distance in distances {
+        for stock_distance in distances {
+            let starts = [0, cart_distance, stock_distance].map(|distance| NOON.saturating_add_signed(distance));
+            let mut store = FakeStore::default();
+            for (service, start) in starts.into_iter().enumerate() {
+                store.flush(traces(0..3, start, 1)[service].clone());
+            }
+            for start in starts {
+                store.check(between(start, start + SECOND));
+            }
+        }
+    }
+}
+
+#[test]
+fn traces_with_a_recent_root_are_not_looked_up_before_the_horizon() {
     let mut store = FakeStore::default();
-    let gap = 300 * SECOND;
-    traces(0..5, NOON, gap).into_iter().for_each(|spans| store.flush(spans));
-    store.check(between(NOON, NOON + gap));
+    for (day, numbers) in (0..).zip([0..1, 1..2, 2..3, 3..4]) {
+        let start = NOON + day * NANOS_PER_DAY;
+        store.flush(traces(numbers, start, 1).concat());
+    }
+    let last_day = NOON + 3 * NANOS_PER_DAY;
+    assert_eq!(store.check(between(last_day, last_day + SECOND)).index_lookups, 0);
 }
 
 #[test]
@@ -387,35 +408,48 @@ fn a_late_parent_in_the_heads_is_found_long_before_the_range() {
     store.check(between(NOON + 2 * gap, NOON + 2 * gap));
 }
 
-#[test]
-fn a_trace_that_never_ends_does_not_link_all_of_its_blocks() {
+/// Returns a trace in so many blocks. Each has a client span that is answered in the next one, 20 minutes later.
+fn long_loop(block_count: u64) -> FakeStore {
     let [shop, cart, _] = trace(0, 0, 1);
-    let iteration = |number: u64| {
-        let id = |depth: u64| SpanId((10 * number + depth).to_be_bytes());
-        let start = UnixNanos(NOON + number * 1_300 * SECOND);
+    let mut store = FakeStore::default();
+    store.flush(vec![trace(0, NOON, 1)[0][0].clone()]);
+    for number in 1..block_count {
+        let start = UnixNanos(NOON + number * 1_200 * SECOND);
+        let client_id = |number: u64| SpanId((10 * number + 1).to_be_bytes());
         let client = Span {
-            span_id: id(1),
+            span_id: client_id(number),
             start,
             end: start,
             ..shop[1].clone()
         };
         let server = Span {
-            span_id: id(2),
-            parent_span_id: Some(id(1)),
+            span_id: SpanId((10 * number + 2).to_be_bytes()),
+            parent_span_id: Some(client_id(number - 1)),
             start,
             end: start,
             ..cart[0].clone()
         };
-        vec![client, server]
-    };
-    let mut store = FakeStore::default();
-    let [mut first, ..] = trace(0, NOON, 1);
-    first.truncate(1);
-    store.flush(first);
-    (1..300).for_each(|number| store.flush(iteration(number)));
-    store.head = iteration(300);
+        store.flush(vec![client, server]);
+    }
+    store
+}
 
-    assert_eq!(store.check(TimeRange::ALL).blocks_scanned, 300);
-    // No block depends on the heads, so the calls of all are cached.
-    assert_eq!(store.check(TimeRange::ALL).blocks_scanned, 0);
+#[test]
+fn a_trace_in_hundreds_of_blocks_has_exact_calls() {
+    let context = QueryContext::unlimited();
+    let start = NOON + 280 * 1_200 * SECOND;
+    long_loop(300).check_with(between(start, start), context.clone(), None);
+    assert!(context.caveats().added().is_empty());
+}
+
+#[test]
+fn the_calls_of_an_endless_trace_have_a_caveat() {
+    let store = long_loop(1_200);
+    let start = NOON + 1_199 * 1_200 * SECOND;
+    let shape = QueryShape::ServiceGraph(ServiceGraphQuery::summary());
+    let plan = plan(shape, SpanFilter::All, between(start, start));
+    let context = QueryContext::unlimited();
+    store.run_query(&plan, context.clone(), None, Arc::new(store.index()));
+    let reasons = Vec::from_iter(context.caveats().added().into_iter().map(|caveat| caveat.reason));
+    assert_eq!(reasons, [CaveatReason::LimitReached]);
 }

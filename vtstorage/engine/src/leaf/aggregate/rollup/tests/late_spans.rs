@@ -78,7 +78,6 @@ async fn late_spans_that_change_no_call_leave_the_rollup_as_it_is() {
             ..root
         }
     };
-    // More new traces than are looked up in the index.
     let mut spans: Vec<Span> = (TRACES.end..TRACES.end + 1_500).flat_map(trace).collect();
     spans.extend((0..100).map(internal_child));
     write_spans(&engine, &spans).await;
@@ -170,7 +169,7 @@ async fn a_late_child_corrects_a_block_that_ended_long_before_its_rollup() {
     let [_, _, server] = trace(1);
     write_spans(&engine, &[starting_at(30, server)]).await;
     assert_eq!(compare_corrected(&engine, &extent).await, all_rows - 1);
-    // The heads then have more traces than are looked up in the index.
+    // With so many traces in the heads, the search scans blocks instead of using the index.
     let others = (400..1_500).map(|number| starting_at(30, trace(number)[0].clone()));
     write_spans(&engine, &Vec::from_iter(others)).await;
     assert_eq!(compare_corrected(&engine, &extent).await, all_rows - 1);

@@ -20,7 +20,7 @@ fn spans_in(numbers: Range<u64>, extent: &Extent) -> Vec<Span> {
     numbers.flat_map(trace).collect()
 }
 
-async fn write_block(engine: &Engine, epoch: u32, spans: &[Span]) {
+pub(super) async fn write_block(engine: &Engine, epoch: u32, spans: &[Span]) {
     let otlp = protobuf(spans);
     let part = RequestPart {
         id: RequestId::from_body(TenantId(0), &otlp),
@@ -124,7 +124,6 @@ async fn a_rollup_survives_a_merge_of_its_own_blocks_only() {
 async fn blocks_of_other_slots_leave_a_rollup_in_use() {
     let dir = tempfile::tempdir().unwrap();
     let engine = node_store(dir.path()).await;
-    // More traces than the check for late spans looks up.
     write_block(&engine, 1, &spans_in(0..4_800, &slots(12..16))).await;
     assert_eq!(rollup_use(&engine, &slots(0..6)).await, [true; 2]);
     assert_eq!(engine.rollups().merge_groups(TODAY).len(), 2);
