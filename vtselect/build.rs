@@ -7,7 +7,8 @@ use std::error::Error;
 const FILTER_MESSAGES: [&str; 6] = ["Call", "Attribute", "Field", "Nested", "Scalar", "List"];
 
 /// 64-bit integer fields, which are encoded as strings in JSON.
-const INT64_FIELDS: [&str; 8] = [
+const INT64_FIELDS: [&str; 9] = [
+    "rank",
     "startTimeUnixNano",
     "durationNanos",
     "inspectedBytes",

@@ -45,9 +45,11 @@ before(async () => {
     ]),
     // Only the parent is in the second window.
     ...order(3, boundary - 7000, [[boundary + 7000, 30]]),
-    // The longest match is outside the range.
+    // The longest matches are outside the range, and more than a spanset lists.
     ...order(4, START - 9000, [
       [START - 8000, 5000],
+      [START - 8000, 4000],
+      [START - 8000, 3000],
       [START + 8000, 1],
     ]),
     ...older.flat(),

@@ -104,7 +104,7 @@ impl From<TempoQueryProgress> for MetadataMetrics {
 }
 
 /// Converts a trace summary to a search result.
-pub(super) fn to_search_metadata(search: &TraceQlSearch, trace: TraceSummary) -> TraceSearchMetadata {
+pub(super) fn to_search_metadata(search: &TraceQlSearch, trace: TraceSummary, with_rank: bool) -> TraceSearchMetadata {
     let sets = trace.sets.into_iter().filter(|set| !set.spans.is_empty());
     let span_sets: Vec<SpanSet> = sets.map(|set| to_span_set(search, set)).collect();
     let services = trace.services.into_iter().map(|(service, counts)| {
@@ -127,6 +127,7 @@ pub(super) fn to_search_metadata(search: &TraceQlSearch, trace: TraceSummary) ->
         span_set: span_sets.first().cloned(),
         span_sets,
         service_stats: services.collect(),
+        rank: if with_rank { trace.rank } else { 0 },
     }
 }
 

@@ -54,6 +54,8 @@ pub(super) struct RunningTempoSearch {
     matches_overlap: bool,
     /// True if `errorCount` includes failed spans whose status is unset.
     counts_failures: bool,
+    /// True if traces have their sort key, by which a client can merge the results of several time ranges.
+    with_ranks: bool,
     progress: TempoQueryProgress,
 }
 
@@ -86,11 +88,14 @@ impl RunningTempoSearch {
             return Err(TempoApiError::bad_request("maxDuration must not be below minDuration"));
         }
         let range = call.range()?;
-        let matches_overlap = match call.params.get("overlap") {
-            None | Some("true" | "1") => true,
-            Some("false" | "0") => false,
-            Some(_) => return Err(TempoApiError::bad_request("overlap: expected true or false")),
+        let switch = |name: &str, default: bool| match call.params.get(name) {
+            None => Ok(default),
+            Some("true" | "1") => Ok(true),
+            Some("false" | "0") => Ok(false),
+            Some(_) => Err(TempoApiError::bad_request(format!("{name}: expected true or false"))),
         };
+        let matches_overlap = switch("overlap", true)?;
+        let with_ranks = switch("ranks", false)?;
         let counts_failures = match call.params.get("errors") {
             None | Some("status") => false,
             Some("outcome") => true,
@@ -135,6 +140,7 @@ impl RunningTempoSearch {
             subranges,
             matches_overlap,
             counts_failures,
+            with_ranks,
             progress,
         })
     }
@@ -185,12 +191,12 @@ impl RunningTempoSearch {
         self.progress.stats.add(&stats);
         self.progress.completed_parts = self.progress.total_parts - self.subranges.len() as u32;
         self.progress.partial = self.session.is_partial();
-        let search = self.search.clone();
+        let (search, with_ranks) = (self.search.clone(), self.with_ranks);
         let is_large = found.len() > MAX_INLINE_TRACES;
         let convert = move || {
             let traces = found.into_iter().map(|trace| {
                 maybe_yield()?;
-                Ok(to_search_metadata(&search, trace))
+                Ok(to_search_metadata(&search, trace, with_ranks))
             });
             let mut traces = traces.collect::<Result<Vec<_>, QueryError>>()?;
             column_types::unify_attribute_types(&mut traces)?;

@@ -12,7 +12,7 @@ import { fromMs } from '../shared/time.js';
  * @property {boolean} canSplit False if the range affects which spans match, as with subqueries
  * @property {number} pageSize
  * @property {(trace: T) => string} id
- * @property {((trace: T) => number) | null} rank The sort key, highest first. Null for the newest first
+ * @property {((trace: T) => number) | null} rank The sort key in the window that found the trace, highest first. Null for the newest first
  * @property {(window: TimeWindow, limit: number, signal: AbortSignal) => Promise<WindowResult<T>>} read Reads the first traces of a window
  */
 /**
@@ -126,8 +126,10 @@ export class TraceScan {
     const { id, rank } = this.search;
     this.#maxLimit = maxLimit;
     this.partial ||= partial;
-    // A trace with matches in several windows keeps its first position.
-    const merged = [...new Map([...this.traces, ...traces].map((trace) => [id(trace), trace])).values()];
+    // A trace with matches in several windows keeps its first position, or its highest rank.
+    const found = [...this.traces, ...traces];
+    if (rank) found.sort((a, b) => rank(a) - rank(b));
+    const merged = [...new Map(found.map((trace) => [id(trace), trace])).values()];
     if (rank) merged.sort((a, b) => rank(b) - rank(a) || (id(a) < id(b) ? -1 : 1));
     const limit = Math.min(this.limit, maxLimit);
     const isTruncated = more || merged.length > limit;

@@ -30,11 +30,11 @@ export function traceQlSearch(query, range) {
     canSplit: !/<<-|->>/.test(syntax),
     pageSize: PAGE_SIZE,
     id: (trace) => trace.traceID.padStart(32, '0'),
-    rank: isSlowest ? (trace) => longestMatch(trace, range) : null,
+    rank: isSlowest ? (trace) => Number(trace.rank ?? 0) : null,
     async read(window, wanted, signal) {
       const maxLimit = (await serverInfo()).limits?.traces || Infinity;
       const limit = Math.min(wanted, maxLimit);
-      const params = { q: query, ...toSeconds(window), overlap: overlapParam(window, range), limit, errors: 'outcome' };
+      const params = { q: query, ...toSeconds(window), overlap: overlapParam(window, range), limit, errors: 'outcome', ranks: 'true' };
       const { value, partial } = await fetchJson('tempo/api/search', params, { signal });
       const traces = value.traces ?? [];
       return { traces, more: traces.length >= limit, maxLimit, partial };
@@ -44,24 +44,6 @@ export function traceQlSearch(query, range) {
 
 /** The API takes whole seconds, and includes the last one. @param {import('./scan.js').TimeWindow} window */
 const toSeconds = ({ from, to }) => ({ start: Math.floor(toMs(from) / 1000), end: Math.ceil(toMs(to) / 1000) });
-
-/**
- * The server's sort key: the duration of the longest match within the range. A spanset lists only its longest spans. If none of them is in
- * the range, the shortest one is the best estimate.
- * @param {TempoTrace} trace
- * @param {TimeRange} range
- */
-function longestMatch(trace, range) {
-  const { start, end } = toSeconds(range);
-  const spans = (trace.spanSets ?? []).flatMap((set) => set.spans ?? []);
-  const inRange = spans.filter((span) => {
-    const spanStart = BigInt(span.startTimeUnixNano ?? 0);
-    const spanEnd = spanStart + BigInt(span.durationNanos ?? 0);
-    return start <= spanEnd / 1_000_000_000n && spanStart / 1_000_000_000n <= end;
-  });
-  const durations = (/** @type {typeof spans} */ list) => list.map((span) => Number(span.durationNanos ?? 0));
-  return inRange.length > 0 ? Math.max(...durations(inRange)) : Math.min(...durations(spans));
-}
 
 /** @param {HTMLElement} body @param {import('./scan.js').TraceScan<TempoTrace>} scan */
 export function drawTraces(body, { traces, isDone, hasAll, partial, search: { range } }) {

@@ -5,6 +5,7 @@ export interface ListedTrace {
   trace_id: string;
   start: string;
   end: string;
+  rank: string;
   root: { service: string; name: string } | null;
   spans: number;
   failed: number;
@@ -34,6 +35,7 @@ export interface TempoTrace {
   rootTraceName?: string;
   startTimeUnixNano?: string;
   durationMs?: number;
+  rank?: string;
   spanSets?: TempoSpanSet[];
   serviceStats?: Record<string, { spanCount?: number; errorCount?: number }>;
 }

@@ -82,6 +82,8 @@ struct TraceListEntry<'s> {
     /// Unix nanoseconds, as a string because they exceed the precision of JavaScript numbers.
     start: String,
     end: String,
+    /// The sort key in nanoseconds: the latest start or the longest duration of the matching spans in the time range.
+    rank: String,
     /// `null` if no root span is stored.
     #[schema(required)]
     root: Option<RootSpanJson<'s>>,
@@ -241,6 +243,7 @@ impl<'s> TraceListEntry<'s> {
             trace_id: found.trace_id.to_string(),
             start: found.start.0.to_string(),
             end: found.end.0.to_string(),
+            rank: found.rank.to_string(),
             root: found.root.as_ref().map(|root| RootSpanJson {
                 service: &root.service,
                 name: &root.name,
@@ -365,6 +368,7 @@ mod tests {
             "trace_id": "03".repeat(16),
             "start": "3000",
             "end": "3100",
+            "rank": "3001",
             "root": {"service": "shop", "name": "of shop"},
             "spans": 2,
             "failed": 1,
