@@ -8,11 +8,11 @@ use common_cluster::{
     ReplicaWrite, RequestPart, STANDALONE_NODE, Slot, compute_placement, initial_readers,
 };
 use common_model::date::Date;
-use common_model::ids::{Epoch, RequestId, SpanId, TenantId};
+use common_model::ids::{RequestId, TenantId};
 use common_model::span::Span;
 use common_model::time::UnixNanos;
 use common_plan::contract::SpanSource;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tempfile::TempDir;
 use tests::contract_suite::{Random, encode};
@@ -68,7 +68,6 @@ pub struct Deployment {
     pub transfer_cursors: BTreeMap<u64, Option<UnixNanos>>,
     /// Earlier days are in the trash.
     pub first_day: Date,
-    first_epochs: HashMap<SpanId, Epoch>,
     /// Dropped after the nodes.
     directory: TempDir,
 }
@@ -101,7 +100,6 @@ impl Deployment {
             before_switch: None,
             transfer_cursors: BTreeMap::new(),
             first_day: FIRST_DAY,
-            first_epochs: HashMap::new(),
             directory: tempfile::tempdir().unwrap(),
         };
         if settings.is_cluster() {
@@ -154,24 +152,12 @@ impl Deployment {
         *self.nodes.keys().nth(index % self.nodes.len()).unwrap()
     }
 
-    /// False for a record that an insert node would reject.
-    pub fn accepts(&self, span: &Span) -> bool {
-        // The records of a span are merged on arrival only within one entry of the placement history.
-        let entry = |epoch: Epoch| self.state.placement.entry_start(slot_of(span), epoch);
-        let first_epoch = self.first_epochs.get(&span.span_id);
-        let is_merged = first_epoch.is_none_or(|first| entry(*first) == entry(self.state.epoch));
-        is_merged && span.start.day() >= self.first_day
-    }
-
     /// Stores one request.
-    pub async fn write(&mut self, spans: &[Span]) {
+    pub async fn write(&self, spans: &[Span]) {
         let request = encode(spans);
         if !self.settings.is_cluster() {
             let engine = &self.nodes[&STANDALONE_NODE].engine;
             return testing::write(engine, request).await.unwrap();
-        }
-        for span in spans {
-            self.first_epochs.entry(span.span_id).or_insert(self.state.epoch);
         }
         let placement = &self.state.placement;
         for (id, node) in &self.nodes {

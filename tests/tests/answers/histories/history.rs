@@ -192,7 +192,12 @@ fn random_episode(random: &mut Random, settings: Settings) -> Vec<Step> {
             vec![
                 Step::Cluster(change),
                 Step::Cluster(ClusterStep::CopySome),
-                *random.pick(&[traffic, Step::Wait { secs }, Step::Update { percent: 10 }]),
+                *random.pick(&[
+                    traffic,
+                    Step::Wait { secs },
+                    Step::Retry { percent: 10 },
+                    Step::Update { percent: 10 },
+                ]),
                 Step::Flush,
                 Step::Cluster(ClusterStep::CompleteTransfers),
                 Step::Cluster(ClusterStep::AnnounceReaders),

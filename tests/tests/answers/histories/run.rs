@@ -102,7 +102,7 @@ impl Run {
     }
 
     async fn deliver(&mut self) {
-        let arrivals = self.traffic.take_arrivals(|span| self.deployment.accepts(span));
+        let arrivals = self.traffic.take_arrivals(self.deployment.first_day);
         for request in arrivals.chunks(*self.random.pick(&[40, 1_000])) {
             self.deployment.write(request).await;
         }

@@ -1,5 +1,6 @@
 //! The spans of a small shop, and the times at which their records arrive.
 
+use common_model::date::Date;
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::{Resource, Span, SpanKind, SpanLink, StatusCode};
 use common_model::time::UnixNanos;
@@ -199,9 +200,9 @@ impl Traffic {
         }
     }
 
-    /// Returns the records that are due, in random order. Those that are not accepted stay due.
-    pub fn take_arrivals(&mut self, is_accepted: impl Fn(&Span) -> bool) -> Vec<Span> {
-        let has_arrived = |(arrival, span): &mut (u64, Span)| *arrival <= self.now && is_accepted(span);
+    /// Returns the records that are due, in random order. Those before `first_day` would be rejected, and stay due.
+    pub fn take_arrivals(&mut self, first_day: Date) -> Vec<Span> {
+        let has_arrived = |(arrival, span): &mut (u64, Span)| *arrival <= self.now && span.start.day() >= first_day;
         let mut arrived = Vec::from_iter(self.in_flight.extract_if(.., has_arrived).map(|(_, span)| span));
         arrived.sort_by_cached_key(|_| self.random.next_u64());
         arrived
