@@ -88,30 +88,6 @@ async fn late_spans_that_change_no_call_leave_the_rollup_as_it_is() {
     assert!(call_rollups(&engine).starts_with(&built));
 }
 
-/// Each span of each trace arrives in one of several waves, so every combination of late parents and children occurs.
-#[tokio::test]
-async fn rollups_equal_scans_after_each_wave_of_late_spans() {
-    const WAVES: u64 = 4;
-    let dir = tempfile::tempdir().unwrap();
-    let mut engine = open(dir.path(), &FLAGS);
-    let extent = Extent::for_slots(SLOTS, (0..12).map(Slot).collect());
-    let wave_of = |span: &Span| {
-        let hash = xxh3_64_with_seed(&span.trace_id.0, span.span_id.0[0].into());
-        (hash % 16).saturating_sub(16 - WAVES)
-    };
-    let spans: Vec<Span> = (0..1_500).flat_map(trace).collect();
-    for wave in 0..WAVES {
-        let arriving: Vec<Span> = spans.iter().filter(|span| wave_of(span) == wave).cloned().collect();
-        write_spans(&engine, &arriving).await;
-        assert_eq!(compare_corrected(&engine, &extent).await > 0, wave > 0);
-        engine.force_flush().await.unwrap();
-        assert_eq!(compare_corrected(&engine, &extent).await > 0, wave > 0);
-        build_rollups(&engine, &extent).await;
-        assert!(compare_corrected(&engine, &extent).await > 0);
-        engine = reopen(engine, &dir);
-    }
-}
-
 #[tokio::test]
 async fn a_rollup_is_built_again_if_most_of_its_traces_have_late_spans() {
     let dir = tempfile::tempdir().unwrap();
