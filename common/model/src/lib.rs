@@ -10,6 +10,7 @@
 //! | [`erasure`] | Lists of erased traces and spans, and their effect on a span |
 //! | [`text`], [`depth`] | Decoding of text files, and a nesting limit for untrusted values |
 //! | [`invariant`] | Debug assertions for lookups that cannot fail |
+//! | [`threshold`] | Sizes that affect only the cost of a query, and that tests shrink |
 
 pub mod calendar;
 pub mod date;
@@ -21,6 +22,7 @@ pub mod otlp;
 pub mod pasted;
 pub mod span;
 pub mod text;
+pub mod threshold;
 pub mod time;
 pub mod today;
 pub mod value;

@@ -18,6 +18,7 @@ mod run;
 mod source;
 mod traffic;
 
+use common_model::threshold::shrink_thresholds;
 use history::History;
 use parking_lot::Mutex;
 use std::thread;
@@ -32,6 +33,7 @@ fn env_number(name: &str) -> Option<u64> {
 
 #[test]
 fn no_history_changes_a_result() {
+    shrink_thresholds();
     let seeds = Mutex::new(match env_number("VT_HISTORY_SEED") {
         Some(seed) => seed..=seed,
         None => 1..=env_number("VT_HISTORY_SEEDS").unwrap_or(DEFAULT_SEEDS),

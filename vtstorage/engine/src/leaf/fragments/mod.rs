@@ -22,6 +22,7 @@ use super::query::LeafQuery;
 use common_model::date::Date;
 use common_model::ids::TraceId;
 use common_model::invariant::DebugUnwrap;
+use common_model::threshold::Threshold;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{CaveatReason, QueryContext};
 use common_plan::query::graph::CHILD_SEARCH_MARGIN;
@@ -42,7 +43,7 @@ const MEMORY_PURPOSE: &str = "finding the spans of traces";
 const TRACE_BYTES: usize = 80;
 
 /// A search has at most this many traces, which may take `1 / MEMORY_LIMIT_DIVISOR` of the query's memory limit.
-const MAX_TRACES_PER_SEARCH: usize = 1 << 17;
+const MAX_TRACES_PER_SEARCH: Threshold = Threshold::new(1 << 17, 1 << 10);
 const MEMORY_LIMIT_DIVISOR: usize = 8;
 /// A smaller block counts as this many traces, because callers also keep some state per block.
 const MIN_TRACES_PER_BLOCK: usize = 512;
@@ -75,7 +76,7 @@ pub(super) fn with_margin(starts: TimeRange) -> TimeRange {
 
 /// Returns the number of traces that one search may have.
 pub(super) fn max_traces_per_search(query: &LeafQuery) -> usize {
-    (query.context.memory_limit() / MEMORY_LIMIT_DIVISOR / TRACE_BYTES).clamp(1, MAX_TRACES_PER_SEARCH)
+    (query.context.memory_limit() / MEMORY_LIMIT_DIVISOR / TRACE_BYTES).clamp(1, MAX_TRACES_PER_SEARCH.get())
 }
 
 /// Divides `blocks` into runs whose traces fit into one search. A run has one day, because its search covers the

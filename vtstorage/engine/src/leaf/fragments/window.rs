@@ -7,6 +7,7 @@ use crate::leaf::query::LeafQuery;
 use crate::store::PartitionView;
 use common_model::date::Date;
 use common_model::ids::TraceId;
+use common_model::threshold::Threshold;
 use common_model::time::TimeRange;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +17,7 @@ use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, StoredBlock};
 
 /// Number of traces that one thread looks up in the index at a time.
-const TRACES_PER_LOOKUP: usize = 1 << 12;
+const TRACES_PER_LOOKUP: Threshold = Threshold::new(1 << 12, 16);
 
 /// Finding one trace in a block costs about as much as scanning this many of its trace ids.
 const IDS_PER_SEEK: usize = 32;
@@ -188,13 +189,13 @@ pub(in crate::leaf) fn look_up_blocks(
     traces: &Arc<NumberedTraces>,
     numbers: Vec<u32>,
 ) -> Result<FoundBlocks, StorageError> {
-    let lookups = numbers.len().div_ceil(TRACES_PER_LOOKUP);
+    let lookups = numbers.len().div_ceil(TRACES_PER_LOOKUP.get());
     let found: Arc<Mutex<FoundBlocks>> = Arc::default();
     let shared = (query.clone(), traces.clone(), found.clone());
     // The numbers are in index order, so each thread reads one contiguous range of the index.
     fanout::for_each(&query.pool, query.pool.threads(), lookups, move |lookup| {
         let (query, traces, found) = &shared;
-        let chunk = numbers.chunks(TRACES_PER_LOOKUP).nth(lookup).unwrap_or_default();
+        let chunk = numbers.chunks(TRACES_PER_LOOKUP.get()).nth(lookup).unwrap_or_default();
         let hashes: Vec<u64> = chunk.iter().map(|trace| traces.hash(*trace)).collect();
         let indexed = (query.index).blocks_of_traces_within(&query.view, query.tenant(), &hashes, starts)?;
         let mut found = found.lock();

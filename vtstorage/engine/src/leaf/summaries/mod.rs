@@ -53,6 +53,7 @@ use super::search;
 use super::stream::LeafResultSender;
 use super::top::TopTraces;
 use common_model::ids::TraceId;
+use common_model::threshold::Threshold;
 use common_plan::contract::QueryError;
 use common_plan::query::traces::{CompiledTraceQuery, PartialSummary, SummariesQuery, TraceSummary};
 use common_plan::query::{QueryPlan, QueryResult, SpanFilter, TraceOrder};
@@ -65,15 +66,15 @@ use vtstorage_disk::error::StorageError;
 const SUMMARIES_PER_PART: usize = 1_024;
 
 /// The initial number of candidates to search for, and the factor by which it grows whenever they were too few.
-const INITIAL_CANDIDATES: usize = 256;
+const INITIAL_CANDIDATES: Threshold = Threshold::new(256, 8);
 const CANDIDATE_GROWTH_FACTOR: usize = 4;
 
 /// Maximum number of ranked candidates, each of which is looked up in the index. Further ones are evaluated slice by
 /// slice.
-const MAX_RANKED_CANDIDATES: usize = 1 << 10;
+const MAX_RANKED_CANDIDATES: Threshold = Threshold::new(1 << 10, 32);
 
 /// The first slice is small, because a search for the newest traces may end after it.
-const FIRST_SLICE_TRACES: usize = 1 << 14;
+const FIRST_SLICE_TRACES: Threshold = Threshold::new(1 << 14, 32);
 
 /// A summaries query compiled for execution.
 pub(super) struct PreparedSummaries {
@@ -203,10 +204,10 @@ impl PreparedSummaries {
         }
         let mut top = TopTraces::new(limit);
         let mut candidates = CandidateSearch {
-            limit: limit.saturating_mul(2).max(INITIAL_CANDIDATES),
+            limit: limit.saturating_mul(2).max(INITIAL_CANDIDATES.get()),
             evaluated_count: 0,
         };
-        let max_ranked = MAX_RANKED_CANDIDATES.min(SourceSlice::max_traces(query));
+        let max_ranked = MAX_RANKED_CANDIDATES.get().min(SourceSlice::max_traces(query));
         let mut root_search = self.root_search.as_ref();
         loop {
             let is_ranked = candidates.limit <= max_ranked;
@@ -256,7 +257,7 @@ impl PreparedSummaries {
         let order = self.query.order;
         let memory = query.context.scoped();
         let mut reserved_traces = 0;
-        for slice in SourceSlice::split_sources(query, FIRST_SLICE_TRACES)? {
+        for slice in SourceSlice::split_sources(query, FIRST_SLICE_TRACES.get())? {
             if order == TraceOrder::Newest && is_below_threshold(slice.range.end.0, top) {
                 break;
             }

@@ -7,6 +7,7 @@ use super::crossing::{
 use super::parts::{ListingScope, SplitPart, SplitParts};
 use super::{Interruption, duplicates};
 use crate::query::cluster::extent_reader::FanoutContext;
+use common_model::threshold::Threshold;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::SpanFilter;
 use common_plan::query::graph::CHILD_SEARCH_MARGIN;
@@ -15,7 +16,7 @@ use std::time::Duration;
 
 /// A part lists all its traces of a day with at most this many spans. The other parts then need not search that day,
 /// which matters if a few late spans arrive for many old days.
-const MAX_SPARSE_DAY_SPANS: u64 = 1 << 14;
+const MAX_SPARSE_DAY_SPANS: Threshold<u64> = Threshold::new(1 << 14, 32);
 
 /// Returns a scope for each part.
 pub(super) fn scopes(split: &SplitParts) -> Vec<ListingScope> {
@@ -78,7 +79,7 @@ fn relevant_starts(split: &SplitParts) -> TimeRanges {
 /// Like [`SplitPart::starts`], without sparse days. A margin includes the spans that arrive during the query.
 fn dense_starts(part: &SplitPart) -> TimeRanges {
     let days = part.inventory.days.values();
-    let dense = days.filter(|day| day.spans > MAX_SPARSE_DAY_SPANS);
+    let dense = days.filter(|day| day.spans > MAX_SPARSE_DAY_SPANS.get());
     let starts: TimeRanges = dense.map(|day| day.starts).collect();
     starts.widened(Duration::ZERO, CHILD_SEARCH_MARGIN)
 }

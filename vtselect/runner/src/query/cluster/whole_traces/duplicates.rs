@@ -9,6 +9,7 @@ use super::crossing::{MAX_TRACES_PER_REQUEST, TraceList, list_in_parts, listed_s
 use super::parts::{ListingScope, SplitParts};
 use crate::query::cluster::extent_reader::FanoutContext;
 use common_model::ids::TraceId;
+use common_model::threshold::Threshold;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::SpanFilter;
 use common_plan::query::parts::TimeRanges;
@@ -19,7 +20,7 @@ use std::time::Duration;
 pub(super) const MAX_START_ERROR: Duration = Duration::from_millis(1);
 
 /// The length of a list that is cheap enough to discard.
-const SHORT_LIST_TRACES: usize = 1 << 12;
+const SHORT_LIST_TRACES: Threshold = Threshold::new(1 << 12, 8);
 
 /// Says which of two overlapping parts lists its traces.
 #[derive(Clone, Copy)]
@@ -69,8 +70,8 @@ async fn list_either_side(
     range: TimeRange,
 ) -> Result<Option<Vec<TraceList>>, Interruption> {
     for (side, limit) in [
-        (ListingSide::Newer, SHORT_LIST_TRACES),
-        (ListingSide::Older, SHORT_LIST_TRACES),
+        (ListingSide::Newer, SHORT_LIST_TRACES.get()),
+        (ListingSide::Older, SHORT_LIST_TRACES.get()),
         (ListingSide::Newer, MAX_TRACES_PER_REQUEST),
     ] {
         let scopes = scopes(split, starts, side, range);

@@ -48,7 +48,7 @@ pub(super) fn rollup_bytes(
     let merged_bytes = match scope.kind {
         RollupKind::Spans => 0.0,
         RollupKind::Calls | RollupKind::Errors => {
-            partition_bytes * (MAX_BLOCKS_PER_ROLLUP as f64 / partition_blocks as f64).min(MAX_EXPECTED_GROWTH)
+            partition_bytes * (MAX_BLOCKS_PER_ROLLUP.get() as f64 / partition_blocks as f64).min(MAX_EXPECTED_GROWTH)
         }
     };
     let tier_share = match scope.tier {

@@ -16,6 +16,7 @@ use crate::store::{Rollup, RollupIndex};
 use common_cluster::SlotSet;
 use common_model::ids::TraceId;
 use common_model::span::sampling::SamplingRules;
+use common_model::threshold::Threshold;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{PlanOptions, QueryError};
 use common_plan::query::graph::ServiceGraphQuery;
@@ -29,11 +30,11 @@ use vtstorage_format::rollup::{BlockBitmap, BlockKey, RollupCorrection, RollupRo
 
 /// If a rollup has more late traces than this, and they are more than one in so many of its traces, it is cheaper to
 /// build it again than to correct it.
-const MAX_FEW_LATE_TRACES: usize = 1_024;
+const MAX_FEW_LATE_TRACES: Threshold = Threshold::new(1_024, 8);
 const TRACES_PER_LATE_TRACE: usize = 4;
 
 /// Number of traces that are joined at a time. Their calls are held as single rows.
-const TRACES_PER_JOIN: usize = 1 << 11;
+const TRACES_PER_JOIN: Threshold = Threshold::new(1 << 11, 4);
 
 /// Describes this work in memory limit errors.
 const MEMORY_PURPOSE: &str = "correcting rollups for late spans";
@@ -194,7 +195,7 @@ impl LateSpanCheck<'_> {
         let near = starts.map_or(TimeRange::ALL, with_margin);
         traces.sort_by_cached_key(|id| (id.hash(), *id));
         traces.dedup();
-        for traces in traces.chunks(TRACES_PER_JOIN) {
+        for traces in traces.chunks(TRACES_PER_JOIN.get()) {
             let search = FragmentSearch::look_up(&self.searched, traces, near)?;
             self.mark_endless_traces(&search, &mut effects);
             self.compare_calls(&correctable, &search, &mut effects)?;
@@ -234,7 +235,7 @@ impl LateSpanCheck<'_> {
 
     fn are_too_many(&self, rollup: &Rollup, late_traces: usize) -> bool {
         let traces = || self.blocks_of(rollup).map(|block| block.summary.traces as usize);
-        late_traces > MAX_FEW_LATE_TRACES && late_traces * TRACES_PER_LATE_TRACE > traces().sum()
+        late_traces > MAX_FEW_LATE_TRACES.get() && late_traces * TRACES_PER_LATE_TRACE > traces().sum()
     }
 
     fn blocks_of<'r>(&'r self, rollup: &'r Rollup) -> impl Iterator<Item = &'r Arc<StoredBlock>> {

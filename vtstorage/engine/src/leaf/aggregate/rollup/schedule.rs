@@ -1,20 +1,21 @@
 //! Decides which rollups to build and to merge. Pure functions of what the caller has found for one tenant, partition,
 //! epoch and kind of rollup.
 
+use common_model::threshold::Threshold;
 use std::collections::{BTreeMap, BTreeSet};
 use vtstorage_format::rollup::{BlockVersion, RollupResolution, RollupTier};
 
 /// More blocks per rollup of the base tier make queries cheaper, and the rebuild after a change of one block dearer.
-pub(super) const MAX_BLOCKS_PER_ROLLUP: usize = 64;
+pub(super) const MAX_BLOCKS_PER_ROLLUP: Threshold = Threshold::new(64, 2);
 
 /// A rollup is small if it has fewer blocks than this.
-const MIN_LARGE_BLOCKS: usize = MAX_BLOCKS_PER_ROLLUP / 2;
+const MIN_LARGE_BLOCKS: Threshold = Threshold::new(32, 2);
 
 /// A growing partition waits for this many blocks. Fewer are fast to scan, and too small for a useful budget.
 const MIN_BLOCKS_WHILE_GROWING: usize = 8;
 
 /// This many small rollups are merged into one, and this many large ones into a group.
-const ROLLUPS_PER_MERGE: usize = 8;
+const ROLLUPS_PER_MERGE: Threshold = Threshold::new(8, 2);
 
 /// A block without a rollup that has not changed for some time.
 #[derive(Clone, Copy)]
@@ -41,10 +42,10 @@ pub(super) fn group_blocks(mut blocks: Vec<ReadyBlock>, is_growing: bool) -> Vec
     // Full blocks are kept apart, so that merges of the others never make a build read them again.
     blocks.sort_by_key(|block| (block.is_full, block.last_start));
     let by_size = blocks.chunk_by(|a, b| a.is_full == b.is_full);
-    let groups = by_size.flat_map(|blocks| blocks.chunks(MAX_BLOCKS_PER_ROLLUP));
+    let groups = by_size.flat_map(|blocks| blocks.chunks(MAX_BLOCKS_PER_ROLLUP.get()));
     let is_due = |group: &&[ReadyBlock]| {
         !is_growing
-            || group.len() == MAX_BLOCKS_PER_ROLLUP
+            || group.len() == MAX_BLOCKS_PER_ROLLUP.get()
             || (group.len() >= MIN_BLOCKS_WHILE_GROWING && group.iter().all(|block| block.is_full))
     };
     groups.filter(is_due).map(<[ReadyBlock]>::to_vec).collect()
@@ -57,11 +58,11 @@ pub(super) fn plan_merges(mut rollups: Vec<TopRollup>, is_finished: bool) -> Vec
     // A merge has only what all its inputs have, and is invalid once any of their blocks changes.
     rollups.retain(|rollup| rollup.has_only_full_blocks && rollup.resolution.durations.iter().all(Option::is_some));
     let mut large = rollups.clone();
-    large.retain(|rollup| rollup.tier == RollupTier::Base && rollup.block_count >= MIN_LARGE_BLOCKS);
-    let groups = large.chunks(ROLLUPS_PER_MERGE);
-    let full_groups = groups.filter(|group| group.len() == ROLLUPS_PER_MERGE);
+    large.retain(|rollup| rollup.tier == RollupTier::Base && rollup.block_count >= MIN_LARGE_BLOCKS.get());
+    let groups = large.chunks(ROLLUPS_PER_MERGE.get());
+    let full_groups = groups.filter(|group| group.len() == ROLLUPS_PER_MERGE.get());
     merges.extend(full_groups.map(|group| (RollupTier::Group, numbers(group))));
-    if is_finished && merges.is_empty() && rollups.len() > 1 && block_count(&rollups) > MAX_BLOCKS_PER_ROLLUP {
+    if is_finished && merges.is_empty() && rollups.len() > 1 && block_count(&rollups) > MAX_BLOCKS_PER_ROLLUP.get() {
         merges.push((RollupTier::Day, numbers(&rollups)));
     }
     merges
@@ -72,14 +73,14 @@ fn merges_of_small_rollups(rollups: &[TopRollup], is_finished: bool) -> Vec<(Rol
     let mut merges = Vec::new();
     let mut runs: BTreeMap<(bool, RollupResolution), Vec<TopRollup>> = BTreeMap::new();
     for rollup in rollups {
-        if rollup.tier != RollupTier::Base || rollup.block_count >= MIN_LARGE_BLOCKS {
+        if rollup.tier != RollupTier::Base || rollup.block_count >= MIN_LARGE_BLOCKS.get() {
             continue;
         }
         let run = runs
             .entry((rollup.has_only_full_blocks, rollup.resolution))
             .or_default();
         run.push(*rollup);
-        if run.len() == ROLLUPS_PER_MERGE || block_count(run) >= MAX_BLOCKS_PER_ROLLUP {
+        if run.len() == ROLLUPS_PER_MERGE.get() || block_count(run) >= MAX_BLOCKS_PER_ROLLUP.get() {
             merges.push((RollupTier::Base, numbers(run)));
             run.clear();
         }

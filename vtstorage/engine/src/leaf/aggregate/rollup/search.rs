@@ -7,6 +7,7 @@ use crate::store::{BLOCK_ROWS, PartitionView, Rollup, RollupStore, RollupTree, T
 use common_cluster::SlotSet;
 use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
+use common_model::threshold::Threshold;
 use common_model::time::UnixNanos;
 use hashbrown::{HashMap, HashSet};
 use std::collections::BTreeSet;
@@ -22,7 +23,7 @@ use vtstorage_format::rollup::{BlockBitmap, BlockVersion, RollupKind, RollupTier
 const MIN_SPANS_PER_BLOCK: u64 = 1_000;
 
 /// A block of this size counts as full even with few rows, because the store merges by size too.
-const MIN_FULL_BLOCK_BYTES: u64 = 1 << 20;
+const MIN_FULL_BLOCK_BYTES: Threshold<u64> = Threshold::new(1 << 20, 1 << 10);
 
 /// Queries scan the blocks that wait for `--rollups.delay`, and a burst writes very many in that time. So a full block
 /// waits only until this many newer ones do.
@@ -106,7 +107,7 @@ pub(super) fn scan_cost_in_spans(totals: &[TenantBlocks]) -> u64 {
 
 /// True if the store is not expected to merge the block with others.
 fn is_full(block: &StoredBlock) -> bool {
-    block.summary.rows >= BLOCK_ROWS / 2 || block.summary.bytes >= MIN_FULL_BLOCK_BYTES
+    block.summary.rows >= BLOCK_ROWS / 2 || block.summary.bytes >= MIN_FULL_BLOCK_BYTES.get()
 }
 
 /// The result of a search for work.

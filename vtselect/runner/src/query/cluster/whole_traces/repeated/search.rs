@@ -11,6 +11,7 @@ use crate::query::cluster::whole_traces::fetched::in_slot_order;
 use crate::query::cluster::whole_traces::parts::{SplitPart, SplitParts};
 use common_cluster::Extent;
 use common_model::ids::{TenantId, TraceId};
+use common_model::threshold::Threshold;
 use common_model::time::TimeRange;
 use common_plan::contract::{PlanOptions, QueryError};
 use common_plan::query::graph::CHILD_SEARCH_MARGIN;
@@ -29,7 +30,7 @@ use std::time::Duration;
 const MAX_REPEATED_TRACES: usize = 1 << 15;
 
 /// Number of traces whose span ids are counted at a time.
-const TRACES_PER_COUNT: usize = 1 << 10;
+const TRACES_PER_COUNT: Threshold = Threshold::new(1 << 10, 16);
 
 /// The traces in which a span id occurs more than once.
 pub(super) struct RepeatedTraces {
@@ -76,7 +77,7 @@ pub(super) async fn find(
         repeated.starts = overlap;
         let crossing = duplicates::find(fanout, &split, &starts).await?;
         let crossing = in_slot_order(&crossing);
-        for batch in crossing.chunks(TRACES_PER_COUNT) {
+        for batch in crossing.chunks(TRACES_PER_COUNT.get()) {
             let found = with_repeated_ids(fanout, plan.tenant, &extent, batch, overlap).await?;
             repeated.traces.extend(found);
             if repeated.traces.len() > MAX_REPEATED_TRACES {
