@@ -28,11 +28,11 @@ pub(crate) struct SeenDays {
 }
 
 fn downsampled_days(view: &StoreView) -> impl Iterator<Item = Date> {
-    let days = view
-        .variants
-        .iter()
-        .flat_map(|(variants, _)| &variants.downsampling.days);
-    days.filter_map(|(day, record)| record.is_downsampled().then_some(*day))
+    view.variants.iter().flat_map(|(variants, _)| {
+        let records = variants.downsampling.days.iter();
+        let days = records.filter_map(|(day, record)| record.is_downsampled().then_some(day));
+        days.chain(&variants.permanently_downsampled).copied()
+    })
 }
 
 impl SeenDays {
