@@ -346,6 +346,19 @@ async fn calls_cross_despite_clock_skew_or_long_delays() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_client_span_is_answered_by_a_child_long_after_the_time_range() {
+    for server_hour in [3, 100] {
+        let mut fixture = cluster_with_large_nodes(&[1, 2]);
+        let [client, server] = call(0);
+        store_at_hour(&mut fixture, 1, client, 1);
+        store_at_hour(&mut fixture, 2, server, server_hour);
+        let mut plan = graph(CallFunction::ClientOnly);
+        plan.range = TimeRange::new(UnixNanos(HOUR), UnixNanos(2 * HOUR));
+        assert_eq!(check(&fixture, &plan).await, 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_client_span_that_arrives_between_its_root_and_its_server_span_is_answered() {
     let mut fixture = cluster_with_large_nodes(&[1, 2]);
     store(&mut fixture, 0..10, [1, 1]);

@@ -33,10 +33,17 @@ pub(super) fn scopes(split: &SplitParts) -> Vec<ListingScope> {
             let first = unlisted.start.saturating_add(split.max_trace_duration);
             rootless = rootless.union(&TimeRange::new(first, UnixNanos(u64::MAX)).into());
         }
+        // A client span in the range is answered by a child that starts at any later time.
+        let may_have_clients = split.times_of_others(part, SplitPart::starts).overlaps(split.range);
+        let child_delay = if may_have_clients {
+            Duration::MAX
+        } else {
+            Duration::ZERO
+        };
         ListingScope {
             matching: fully_listed_starts(split, part),
             filter: SpanFilter::All,
-            rootless: rootless.intersection(&relevant),
+            rootless: rootless.intersection(&relevant.widened(Duration::ZERO, child_delay)),
         }
     };
     split.parts.iter().map(scope).collect()
@@ -52,7 +59,7 @@ pub(super) async fn find_crossing(
     let lists = list_in_parts(fanout, split, scopes, MAX_TRACES_PER_REQUEST).await?;
     let listed = listed_starts(&lists);
 
-    let distant_children = listed.widened(Duration::ZERO, Duration::MAX).intersection(&relevant);
+    let distant_children = listed.widened(Duration::ZERO, Duration::MAX);
     let window = split.with_trace_margin(&listed).union(&distant_children);
     let mut found = look_up_in_parts(fanout, split, &lists, TraceList::all, &window).await?;
 

@@ -9,21 +9,21 @@
 //! | `epochs` | Tells which epochs may have records of the same span |
 //! | `search` | Finds the repeated traces |
 //! | `single_spans` | Evaluates the plans that do not need whole traces |
+//! | `summaries` | Evaluates searches |
 
 mod epochs;
 mod search;
 mod single_spans;
+mod summaries;
 
 use super::Interruption;
 use super::fetched::{ExtentFetcher, in_slot_order};
 use crate::query::cluster::extent_reader::{ExtentReader, FanoutContext};
 use crate::query::cluster::search::merge_chunks;
-use crate::query::split_traces;
 use common_cluster::{Extent, Slot};
 use common_plan::contract::{CaveatReason, QueryError};
 use common_plan::query::parts::{HiddenSpans, HiddenTraces, RestrictedQuery, TraceGrouping};
-use common_plan::query::traces::SummariesQuery;
-use common_plan::query::{QueryPlan, QueryResult, QueryShape};
+use common_plan::query::{QueryPlan, QueryShape};
 use futures::future::{BoxFuture, FutureExt as _};
 use search::RepeatedTraces;
 use std::sync::Arc;
@@ -124,7 +124,7 @@ async fn evaluate(
         return run_on_nodes(fanout, plan.clone(), extent.clone()).await;
     }
     let grouping = match &plan.shape {
-        QueryShape::Summaries(query) => return summarize(&fanout, plan, query, extent, repeated).await,
+        QueryShape::Summaries(query) => return summaries::evaluate(&fanout, plan, query, extent, repeated).await,
         QueryShape::SpanGroups(query) => TraceGrouping::Spans(query.clone()),
         QueryShape::ServiceGraph(query) => TraceGrouping::Calls(query.clone()),
         QueryShape::Restricted(query) => query.grouping.clone(),
@@ -141,30 +141,6 @@ async fn evaluate(
     run_on_nodes(fanout.clone(), node_plan, extent.clone()).await?;
     let fetcher = ExtentFetcher::new(&fanout, plan.tenant, extent.clone());
     fetcher.send_groups(plan, repeated.horizon, &traces).await
-}
-
-/// Sends the matches of the nodes, with those among the repeated traces replaced.
-async fn summarize(
-    fanout: &FanoutContext,
-    plan: &QueryPlan,
-    query: &SummariesQuery,
-    extent: &Extent,
-    repeated: &RepeatedTraces,
-) -> Result<(), QueryError> {
-    let (inner, chunks) = fanout.subquery();
-    let search = run_on_nodes(inner, plan.clone(), extent.clone());
-    let (searched, merged) = tokio::join!(search, merge_chunks(plan, &fanout.output.context, chunks));
-    let (mut result, _memory) = merged?;
-    searched?;
-    if let QueryResult::Summaries { found, .. } = &mut result {
-        found.retain(|summary| !repeated.traces.contains(&summary.trace_id));
-    }
-    let fetcher = ExtentFetcher::new(fanout, plan.tenant, extent.clone());
-    let traces = in_slot_order(&repeated.traces);
-    let (found, stats) = split_traces::summarize(&fetcher, plan, query, repeated.horizon, &traces).await?;
-    result.merge(QueryResult::Summaries { found, stats });
-    result.finish(plan);
-    fanout.output.send(Ok(result), None).await
 }
 
 fn run_on_nodes(fanout: FanoutContext, plan: QueryPlan, extent: Extent) -> BoxFuture<'static, Result<(), QueryError>> {
