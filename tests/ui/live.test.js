@@ -63,20 +63,27 @@ test('the warning about late spans fits a phone', async (context) => {
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth), 0);
 });
 
-test('no span is listed twice after a reconnect', async () => {
+test('a reconnect resumes at its position, lists no span twice and links to a gap', async () => {
   const page = await browser.page('services');
   let requestCount = 0;
+  const time = new Date().toISOString();
+  const position = `${Date.now()}000000`;
+  const gap = { start: `${Date.now() - 60_000}000000`, end: position, cause: 'a restart' };
+  let resumed = '';
   await page.route('**/logsql/tail', async (route) => {
     // The second response repeats spans of the first.
     const names = requestCount++ ? ['b', 'c'] : ['a', 'b'];
     if (requestCount > 2) return;
-    const lines = names.map((name) =>
-      JSON.stringify({ _time: new Date().toISOString(), trace_id: name, span_id: name, name, duration: '1' }),
-    );
+    resumed = route.request().postData() ?? '';
+    const lines = names.map((name) => JSON.stringify({ _time: time, trace_id: name, span_id: name, name, duration: '1' }));
+    lines.push(JSON.stringify({ _tail: { position, gap: requestCount === 2 ? gap : null } }));
     await route.fulfill({ contentType: 'application/x-ndjson', body: lines.join('\n') });
   });
   await page.getByRole('link', { name: 'Live', exact: true }).click();
   const rows = page.locator('.live tbody tr');
   await rows.filter({ hasText: 'c' }).waitFor();
   assert.deepEqual(await rows.locator('b').allInnerTexts(), ['c', 'b', 'a']);
+  assert.ok(resumed.includes(`resume_from=${position}`), resumed);
+  const link = page.locator('.live-gaps').getByRole('link', { name: 'Open in Explore' });
+  assert.match((await link.getAttribute('href')) ?? '', /from=.+&to=/);
 });

@@ -10,7 +10,7 @@ import { operationLabel } from '../shared/names.js';
 import { button, errorNotice } from '../shared/notice.js';
 import { bindRowKeys } from '../shared/rows.js';
 import { onTimeZoneChange } from '../shared/settings.js';
-import { formatClock, fromMs, parseTime, currentRange, toMs } from '../shared/time.js';
+import { formatClock, formatRange, fromMs, parseTime, currentRange, toIso, toMs } from '../shared/time.js';
 import { copyQueryButton } from '../shared/copy_query.js';
 import { table } from '../shared/table.js';
 import { currentFilter, filterBar } from '../filter/bar.js';
@@ -19,10 +19,14 @@ import { fieldLabel, formatValue } from '../filter/fields.js';
 
 /** @typedef {import('../shared/types.js').PageContext} PageContext */
 /** @typedef {Record<string, string>} Row */
+/** @typedef {{ position: string, gap?: { start: string, end: string, cause: string }, warning?: string }} Marker */
 
 const MAX_ROWS = 1000;
-/** Number of span IDs kept for deduplication. Covers at least all listed and buffered spans. */
-const MAX_SEEN_IDS = 10 * MAX_ROWS;
+/** The IDs of at least this many spans are kept for deduplication. */
+const MIN_SEEN_IDS = 10 * MAX_ROWS;
+/** They are also kept at least this long, because a resumed tail repeats the last seconds before its position. */
+const MIN_SEEN_NANOS = 30_000_000_000n;
+const MAX_GAPS = 5;
 /** The rate is averaged over this many seconds. */
 const RATE_WINDOW_SECONDS = 10;
 /** Spans received this soon after the request were already stored before it. */
@@ -72,12 +76,21 @@ class LiveList {
   #lagMs = 0;
   /** IDs of recent spans. Some spans are sent again after a reconnect. @type {Set<string>} */
   #seenIds = new Set();
+  /** The IDs from before the position `#seenSince`. @type {Set<string>} */
+  #olderIds = new Set();
+  #seenSince = 0n;
+  /** Where the tail resumes after a reconnect. */
+  #position = '';
+  /** The times in which spans may be missing, newest first. @type {{ from: bigint, to: bigint, cause: string }[]} */
+  #gaps = [];
+  #warning = '';
 
   /** @param {AbortSignal} signal */
   constructor(signal) {
     this.signal = signal;
     this.stats = make('div', { class: 'live-facts' });
     this.errorBox = make('div', { class: 'live-failed' });
+    this.gapBox = make('div', { class: 'live-failed warning live-gaps' });
     // Created once: only the statistics next to it are redrawn every second.
     this.button = button('Pause', () => this.toggle());
     const getQuery = async () => {
@@ -92,6 +105,7 @@ class LiveList {
       copyQueryButton(getQuery),
       this.button,
       this.errorBox,
+      this.gapBox,
     );
     this.body = make('tbody', {});
     this.columns = decodeList(getParam('columns'));
@@ -145,18 +159,24 @@ class LiveList {
     this.#buffered = [];
     this.#arrivals = [];
     this.#seenIds.clear();
+    this.#olderIds.clear();
+    this.#position = '';
+    this.#gaps = [];
+    this.#warning = '';
+    setChildren(this.gapBox);
+    const fields = [...FIELDS, ...this.columns].map((field) => `"${field}"`).join(', ');
     this.#startTime = Date.now();
     setChildren(this.body);
     while (!controller.signal.aborted) {
       setChildren(this.errorBox);
       const attempt = new AbortController();
       try {
-        for await (const row of streamLines(
-          'logsql/tail',
-          { query: `${query} | fields ${[...FIELDS, ...this.columns].map((field) => `"${field}"`).join(', ')}`, start_offset: '30s' },
-          { signal: controller.signal, post: true },
-        ))
-          this.#addRow(row);
+        const start = this.#position ? { resume_from: this.#position } : { start_offset: '30s' };
+        const params = { query: `${query} | fields ${fields}`, markers: 1, ...start };
+        for await (const line of streamLines('logsql/tail', params, { signal: controller.signal, post: true })) {
+          if (line._tail?.position) this.#addMarker(line._tail);
+          else this.#addRow(line);
+        }
       } catch (failure) {
         const error = await findCause(failure, AbortSignal.any([controller.signal, attempt.signal]));
         if (controller.signal.aborted) return;
@@ -170,16 +190,48 @@ class LiveList {
     }
   }
 
+  /** @param {Marker} marker Follows the rows of each round */
+  #addMarker({ position, gap, warning }) {
+    this.#position = position;
+    if (this.#seenIds.size >= MIN_SEEN_IDS && BigInt(position) - this.#seenSince >= MIN_SEEN_NANOS) {
+      this.#olderIds = this.#seenIds;
+      this.#seenIds = new Set();
+      this.#seenSince = BigInt(position);
+    }
+    if (!gap && (warning ?? '') === this.#warning) return;
+    this.#warning = warning ?? '';
+    if (gap) this.#addGap({ from: BigInt(gap.start), to: BigInt(gap.end), cause: gap.cause });
+    setChildren(
+      this.gapBox,
+      this.#warning && make('div', {}, `Spans may be missing: ${this.#warning}.`),
+      this.#gaps.map(({ from, to, cause }) =>
+        make(
+          'div',
+          {},
+          `Gap at ${formatRange({ from, to })}. Spans may be missing: ${cause}. `,
+          make('a', { href: pageUrl('', { q: getParam('q'), from: toIso(from), to: toIso(to) }) }, 'Open in Explore'),
+        ),
+      ),
+    );
+  }
+
+  /** Joins gaps that overlap, and the oldest two if there are too many. @param {{ from: bigint, to: bigint, cause: string }} gap */
+  #addGap(gap) {
+    const [latest] = this.#gaps;
+    if (latest && gap.from <= latest.to) latest.to = gap.to;
+    else this.#gaps.unshift(gap);
+    const [oldest] = this.#gaps.splice(MAX_GAPS);
+    const kept = this.#gaps.at(-1);
+    if (oldest && kept) kept.from = oldest.from;
+  }
+
   /** @param {Row} row */
   #addRow(row) {
     // The client and server spans of a call may share an ID.
-    const id = `${row.trace_id} ${row.span_id} ${row.kind}`;
-    if (this.#seenIds.has(id)) return;
+    const id = `${row.trace_id} ${row.span_id} ${row.kind} ${row._time}`;
+    const isKnown = this.#seenIds.has(id) || this.#olderIds.has(id);
     this.#seenIds.add(id);
-    for (const oldest of this.#seenIds) {
-      if (this.#seenIds.size <= MAX_SEEN_IDS) break;
-      this.#seenIds.delete(oldest);
-    }
+    if (isKnown) return;
     const now = Date.now();
     const last = this.#arrivals.at(-1);
     // The initial backlog does not count toward the rate.

@@ -20,7 +20,7 @@ pub use context::{CancelOnDrop, QueryContext};
 pub use cost::{CostMeter, ObjectStorageCost, RollupRowCounter};
 pub use error::{QueryError, RAISE_QUERY_MEMORY, WriteError};
 pub use memory::QueryMemoryPool;
-pub use options::{PlanHints, PlanOptions, TraceSizeLimit};
+pub use options::{ArrivalWindow, PlanHints, PlanOptions, TraceSizeLimit};
 pub use sink::{BatchWrite, SpanSink};
 pub use source::{QueryResultStream, SpanSource, collect};
 pub use usage::{CpuChargeTarget, QueryUsage, QueryWaitReason};

@@ -1,6 +1,7 @@
 //! The options with which a plan runs. They are sent beside the plan, so a new option needs no new wire schema.
 
 use common_model::span::sampling::SamplingRules;
+use std::time::Instant;
 
 /// The immutable options of one plan. Except for `hints`, they are the same for all plans of a request.
 #[derive(Clone, Default, Debug)]
@@ -55,6 +56,18 @@ pub struct PlanHints {
     /// The plan only looks for the caveats of another result, so its time range is not that of the request. This is not
     /// sent to stores.
     pub is_check: bool,
+    /// The caller is a live tail. Its [`QueryShape::Rows`](crate::query::QueryShape::Rows) plan also returns the spans
+    /// that started before the time range and arrived in this window.
+    pub arrivals: Option<ArrivalWindow>,
+}
+
+/// The time from some moment until now. It is sent as an age, so the clocks of the nodes need not agree.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ArrivalWindow {
+    pub since: Instant,
+    /// A store that does not know all arrivals since this moment adds a [`super::CaveatReason::OmittedData`]. The time
+    /// before it overlaps an earlier window.
+    pub required_since: Instant,
 }
 
 impl PlanHints {

@@ -5,10 +5,12 @@ use bytes::Bytes;
 use common_cluster::{Extent, ExtentRange, NodeQuery, SlotSet};
 use common_model::ids::Epoch;
 use common_model::span::sampling::{SamplingRules, SamplingSettings, SamplingSource};
-use common_plan::contract::{PlanHints, PlanOptions, QueryContext, QueryError, QueryMemoryPool, TraceSizeLimit};
+use common_plan::contract::{
+    ArrivalWindow, PlanHints, PlanOptions, QueryContext, QueryError, QueryMemoryPool, TraceSizeLimit,
+};
 use common_plan::wire::{WireSchema, decode_plan, encode_plan};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Maximum size of an encoded plan.
 const MAX_PLAN_BYTES: usize = 3 << 20;
@@ -46,6 +48,7 @@ pub fn query_to_proto(
         has_exclusive_traces: context.has_exclusive_traces(),
         names_only: context.is_names_only(),
         matches_overlap: context.options().hints.matches_overlap,
+        arrivals: context.options().hints.arrivals.map(arrivals_to_proto),
         enough_groups: context.enough_groups().unwrap_or_default() as u64,
         trace_limit: context.trace_limit().map(|limit| proto::TraceSizeLimit {
             spans: limit.spans as u64,
@@ -100,6 +103,7 @@ pub fn query_from_proto(
             has_exclusive_traces: request.has_exclusive_traces,
             enough_groups: usize::try_from(request.enough_groups).unwrap_or(usize::MAX),
             is_check: false,
+            arrivals: request.arrivals.as_ref().and_then(arrivals_from_proto),
         },
     };
     let query = NodeQuery {
@@ -109,6 +113,22 @@ pub fn query_from_proto(
         last_resort: request.last_resort,
     };
     Ok((query, schema, context.with_options(options)))
+}
+
+fn arrivals_to_proto(window: ArrivalWindow) -> proto::ArrivalWindow {
+    let age = |time: Instant| u64::try_from(time.elapsed().as_micros()).unwrap_or(u64::MAX);
+    proto::ArrivalWindow {
+        since_micros: age(window.since),
+        required_since_micros: age(window.required_since),
+    }
+}
+
+fn arrivals_from_proto(window: &proto::ArrivalWindow) -> Option<ArrivalWindow> {
+    let time = |age| Instant::now().checked_sub(Duration::from_micros(age));
+    Some(ArrivalWindow {
+        since: time(window.since_micros)?,
+        required_since: time(window.required_since_micros)?,
+    })
 }
 
 fn sampling_to_proto(rules: &SamplingRules) -> proto::SamplingSettings {

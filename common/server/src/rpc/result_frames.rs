@@ -62,6 +62,7 @@ pub fn write_caveats(caveats: &QueryCaveats, end: &mut AnswerEnd) {
     // Select nodes of 0.7.0 add a warning unless these two are set.
     end.reads_sampling_settings = true;
     end.reads_matches_overlap = true;
+    end.reads_arrivals = true;
     end.partial_cause = caveats.recorded_causes();
     end.out_of_scope.extend(caveats.out_of_scope());
     for (trace, stored_spans) in caveats.truncated_traces() {
@@ -84,6 +85,12 @@ fn read_caveats(end: &AnswerEnd, context: &QueryContext) -> Result<(), QueryErro
         inherited: end.inherited_weights.iter().copied().collect(),
     });
     caveats.add_cause(&end.partial_cause);
+    if !end.reads_arrivals && context.options().hints.arrivals.is_some() {
+        caveats.add(
+            CaveatReason::LongSpans,
+            "a node runs 0.7.0, so its spans are skipped if they arrive over a minute late or last over an hour",
+        );
+    }
     for truncated in &end.truncated_traces {
         let id = <[u8; 16]>::try_from(&truncated.trace_id[..]);
         let id = id.map_err(|_| invalid_response("the id of a truncated trace does not have 16 bytes"))?;

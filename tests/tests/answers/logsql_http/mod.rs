@@ -9,6 +9,7 @@ mod explain;
 mod limits;
 mod long_queries;
 mod sampled_differences;
+mod tail;
 mod target;
 mod user_input;
 mod windows;

@@ -28,6 +28,7 @@ pub mod windows;
 
 pub use admission::AdmissionPermit;
 pub use all_copies::AllCopiesSource;
+pub use cluster::sent_rows::{retain_rows, row_hashes};
 pub use concurrency::PlanConcurrency;
 pub use downsampling_client::{DownsamplingClient, StoreDownsamplingReport};
 pub use language::QueryLanguage;

@@ -1,9 +1,9 @@
 //! The `tail` endpoint: streams new rows until the client disconnects. Each polling round counts as a query of its
 //! tenant and waits for a concurrency slot. If a round gets no slot, the next round reads its rows.
 //!
-//! A span arrives after it has ended, and storage does not report its arrival time. Each round therefore rereads known
-//! rows and skips them. Short rounds read only the newest spans. Long rounds also find slow and late spans, and run as
-//! often as their cost allows.
+//! A round reads the spans that started or arrived since the previous one. Rounds overlap, because the replicas of a
+//! span receive it at different times, and skip the spans that they have seen. A round that may have missed spans ends
+//! the response with an error, unless the client has asked for markers.
 
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -12,40 +12,39 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::IntoResponse;
 use bytes::Bytes;
 use common_model::ids::TenantId;
-use common_model::time::UnixNanos;
-use common_plan::contract::CancelOnDrop;
-use common_plan::query::{CatalogQuery, QueryPlan};
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::{ArrivalWindow, CancelOnDrop, CaveatReason};
+use common_plan::query::{CatalogQuery, QueryPlan, SpanField, SpanFilter};
 use common_server::reverse_proxy::NO_BUFFERING_HEADER;
 use futures::stream;
-use hashbrown::HashMap;
+use serde_json::json;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::time::{Interval, MissedTickBehavior, interval};
-use vtselect_runner::query::QueryRunner;
-use xxhash_rust::xxh64::xxh64;
+use vtselect_runner::query::{QueryRunner, QuerySession};
 
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
 use super::error::{LogsqlApiError, LogsqlResponse};
 use super::ndjson::NdjsonWriter;
-use crate::logsql::run::{LogsqlEngine, LogsqlRequestContext};
-use vtselect_logsql::ast::{FieldTest, LogsqlFilter, LogsqlQuery, NumberRange, Pipe};
+use crate::logsql::run::{LogsqlEngine, LogsqlRequestContext, SeenSpans, TailRead};
+use vtselect_logsql::ast::{LogsqlQuery, Pipe};
 use vtselect_logsql::exec::{ExecError, RowBlock, RowDemand};
 use vtselect_logsql::fields::TIME;
-use vtselect_logsql::value::{SECOND, parse_rfc3339};
+use vtselect_logsql::value::{LogsqlTimeRange, SECOND, parse_rfc3339};
 
-/// Short rounds read the spans that started within this time.
-const SHORT_LOOKBACK: i64 = 10 * SECOND;
-/// Long rounds read the spans that started or ended within this time.
-const LONG_LOOKBACK: i64 = 60 * SECOND;
-/// Long rounds miss spans that took longer than this.
-const MAX_SPAN_DURATION: i64 = 3_600 * SECOND;
-/// The pause after a long round, as a multiple of that round's duration.
-const LONG_ROUND_PAUSE_FACTOR: u32 = 10;
-/// Maximum number of remembered rows. They take about 40 MB.
-const MAX_SEEN_ROWS: usize = 1 << 20;
+/// A round also reads this much of the time before the previous one. It exceeds the duration of a write.
+const OVERLAP: i64 = 10 * SECOND;
+/// On nodes that do not report arrivals, extra reads find the spans that ended within this time.
+const END_LOOKBACK: i64 = 60 * SECOND;
+/// Those reads, and subqueries, see the spans that started within this time.
+const START_LOOKBACK: i64 = 3_600 * SECOND;
+/// The pause after such a read, as a multiple of its duration.
+const EXTRA_READ_PAUSE_FACTOR: u32 = 10;
+
+const TOO_MANY_ROWS: &str = "too many spans match: narrow the filter";
 
 pub(super) async fn tail(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
     let request = LogsqlArgs::from_request(request).await?.into_query_without_range()?;
@@ -64,6 +63,7 @@ pub(super) async fn tail(State(api): State<Arc<LogsqlApi>>, request: Request) ->
     let refresh = request.args.get_duration("refresh_interval", "1s")?.max(SECOND / 1_000);
     let history = request.args.get_duration("start_offset", "5s")?;
     let delay = request.args.get_duration("offset", "1s")?;
+    let resume_from = i64::try_from(request.args.get_u64("resume_from")?).unwrap_or(i64::MAX);
     let session = api
         .runner
         .begin_unbounded(request.args.tenant, request.query_request()?);
@@ -80,19 +80,30 @@ pub(super) async fn tail(State(api): State<Arc<LogsqlApi>>, request: Request) ->
         now: request.eval_time.saturating_sub(1),
         rate_seconds: None,
     };
-    let end = request.args.now.saturating_sub(delay);
+    let (position, first_arrival, history) = if resume_from > 0 {
+        let position = resume_from.min(request.args.now);
+        (position, position.saturating_sub(OVERLAP), OVERLAP)
+    } else {
+        (request.args.now, request.args.now, history)
+    };
     let mut ticks = interval(Duration::from_nanos(refresh.unsigned_abs()));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let tail = LiveTail {
         runner: api.runner.clone(),
         tenant: request.args.tenant,
-        engine: LogsqlEngine::new(session, Handle::current(), context),
+        session,
+        runtime: Handle::current(),
+        context,
+        sends_markers: request.args.is_enabled("markers"),
         query: request.query,
         delay,
-        history_start: Some(end.saturating_sub(history)),
-        since: i64::MIN,
-        next_long_round: Instant::now(),
-        seen: SeenRows::default(),
+        position,
+        previous_round: None,
+        first_start: position.saturating_sub(delay).saturating_sub(history),
+        first_arrival,
+        next_extra_read: Instant::now(),
+        seen: SeenSpans::default(),
+        failure: None,
     };
     // Compression would buffer the lines, and so would nginx.
     let headers = [
@@ -117,58 +128,50 @@ fn drops_time(pipe: &Pipe) -> bool {
 struct LiveTail {
     runner: Arc<QueryRunner>,
     tenant: TenantId,
-    engine: LogsqlEngine,
+    session: QuerySession,
+    runtime: Handle,
+    context: LogsqlRequestContext,
     query: LogsqlQuery,
+    sends_markers: bool,
     /// Minimum age of a row before it is sent, in nanoseconds.
     delay: i64,
-    /// The time from which the first round sends older spans. `None` after that round.
-    history_start: Option<i64>,
-    /// Spans that neither started nor ended after this time are no longer read.
-    since: i64,
-    /// Earliest start of the next long round.
-    next_long_round: Instant,
-    seen: SeenRows,
+    /// The spans that arrived before this time have been read. Like the following times, in Unix nanoseconds.
+    position: i64,
+    /// When the previous round began.
+    previous_round: Option<i64>,
+    /// Spans that started before `first_start` and arrived before `first_arrival` are never sent.
+    first_start: i64,
+    first_arrival: i64,
+    /// Earliest start of the next read by end time.
+    next_extra_read: Instant,
+    seen: SeenSpans,
+    /// Ends the response once the rows of its round are sent.
+    failure: Option<String>,
 }
 
-/// Hashes of the rows read so far, each with the last round that read it.
+/// The new rows of one round.
 #[derive(Default)]
-struct SeenRows {
-    rows: HashMap<u64, u64>,
-    round: u64,
-}
-
-impl SeenRows {
-    /// Records a line. Returns true if it is new.
-    fn insert(&mut self, line: &str) -> bool {
-        self.rows.insert(xxh64(line.as_bytes(), 0), self.round).is_none()
-    }
-
-    fn is_full(&self) -> bool {
-        self.rows.len() >= MAX_SEEN_ROWS
-    }
-
-    /// Forgets the rows that the current round did not read.
-    fn retain_current_round(&mut self) {
-        let round = self.round;
-        self.rows.retain(|_, last| *last == round);
-    }
+struct RoundRows {
+    /// Each with its time.
+    lines: Vec<(i64, String)>,
+    bytes: usize,
+    is_full: bool,
 }
 
 /// Streams the lines of every round that has any, until a round fails.
 fn tail_stream(tail: LiveTail, ticks: Interval, guard: CancelOnDrop) -> impl futures::Stream<Item = io::Result<Bytes>> {
     stream::try_unfold((tail, ticks, guard), |(mut tail, mut ticks, guard)| async move {
         loop {
+            if let Some(failure) = tail.failure.take() {
+                return Err(io::Error::other(failure));
+            }
             ticks.tick().await;
-            let Ok(permit) = tail
-                .runner
-                .acquire_permit(tail.tenant, tail.engine.session().scope())
-                .await
-            else {
+            let Ok(permit) = tail.runner.acquire_permit(tail.tenant, tail.session.scope()).await else {
                 continue;
             };
             let runner = tail.runner.clone();
             let tenant = tail.tenant;
-            let limits = tail.engine.limits().clone();
+            let limits = tail.session.context().clone();
             let task = runner.pool().execute(tenant, &limits, move || {
                 let lines = tail.run_round();
                 drop(permit);
@@ -187,80 +190,128 @@ fn tail_stream(tail: LiveTail, ticks: Interval, guard: CancelOnDrop) -> impl fut
 impl LiveTail {
     /// Runs one round and returns the lines that are new since the previous one, oldest first.
     fn run_round(&mut self) -> Result<String, ExecError> {
-        let started_at = Instant::now();
-        let is_long_round = self.next_long_round <= started_at;
+        let began = Instant::now();
         let now = i64::try_from(UnixNanos::now().0).unwrap_or(i64::MAX);
-        let end = now.saturating_sub(self.delay);
-        let lookback_start = end.saturating_sub(if is_long_round { LONG_LOOKBACK } else { SHORT_LOOKBACK });
-        // The first round also reads spans that it does not send. Otherwise the next round would treat them as new.
-        let history = self.history_start.take();
-        let since = history.map_or(lookback_start.max(self.since), |history| history.min(lookback_start));
-        let start = if is_long_round {
-            since.saturating_sub(MAX_SPAN_DURATION)
+        // Each round has its own caveats.
+        let engine = LogsqlEngine::new(self.session.auxiliary(), self.runtime.clone(), self.context.clone());
+        let mut rows = RoundRows::default();
+        self.read_recent(&engine, now, &mut rows)?;
+        // A node that got the request late has also shifted the window, so the next round reads it again.
+        let is_slow = began.elapsed() > Duration::from_nanos(OVERLAP.unsigned_abs() / 2);
+        let caveats = engine.session().caveats();
+        let mut added = caveats.added().into_iter();
+        let limitation = added.find(|caveat| caveat.reason == CaveatReason::LongSpans);
+        if limitation.is_some() && self.next_extra_read <= began {
+            self.read_ended(&engine, now, &mut rows)?;
+            self.next_extra_read = Instant::now() + began.elapsed() * EXTRA_READ_PAUSE_FACTOR;
+        }
+
+        let gap_start = self.position.saturating_sub(self.delay).saturating_sub(OVERLAP);
+        let mut gap_cause = caveats.missing_data_cause();
+        self.position = if is_slow {
+            self.previous_round.unwrap_or(self.position)
         } else {
-            since
+            now
         };
-        let mut query = started_or_ended_since(&self.query, since);
-        query.add_time_filter(start, end);
-        let mut found = self.read_unseen(&query, history.unwrap_or(i64::MIN))?;
-        if is_long_round {
-            self.next_long_round = Instant::now() + started_at.elapsed() * LONG_ROUND_PAUSE_FACTOR;
+        self.previous_round = Some(now);
+        if rows.is_full || self.seen.is_full() {
+            gap_cause = Some(TOO_MANY_ROWS.to_owned());
+            self.seen = SeenSpans::default();
+            self.position = now;
+            self.first_start = now.saturating_sub(self.delay).saturating_add(1);
+            self.first_arrival = now;
         }
-        if self.seen.is_full() {
-            // There are more rows than anyone could read. Skip the remaining ones and start the next round from here.
-            self.seen = SeenRows::default();
-            self.since = end;
-        } else if is_long_round {
-            self.seen.retain_current_round();
-            self.since = since;
+        let lookback = OVERLAP + if limitation.is_some() { END_LOOKBACK } else { OVERLAP };
+        let oldest_read = self.position.saturating_sub(self.delay).saturating_sub(lookback);
+        self.seen.forget_before(to_unix_nanos(oldest_read).0);
+
+        rows.lines.sort_by_key(|(time, _)| *time);
+        let mut lines: String = rows.lines.into_iter().map(|(_, line)| line).collect();
+        if self.sends_markers {
+            let gap =
+                gap_cause.map(|cause| json!({"start": gap_start.to_string(), "end": now.to_string(), "cause": cause}));
+            let warning = limitation.map(|caveat| caveat.message);
+            let marker = json!({"_tail": {"position": self.position.to_string(), "gap": gap, "warning": warning}});
+            lines.push_str(&marker.to_string());
+            lines.push('\n');
+        } else if !self.session.allows_partial_numbers() {
+            self.failure = gap_cause.map(|cause| format!("live tailing may have missed spans: {cause}"));
         }
-        found.sort_by_key(|(time, _)| *time);
-        Ok(found.into_iter().map(|(_, line)| line).collect())
+        Ok(lines)
     }
 
-    /// Returns the rows that no earlier round has read, with their times. Rows before `min_time` are remembered but not
-    /// returned.
-    fn read_unseen(&mut self, query: &LogsqlQuery, min_time: i64) -> Result<Vec<(i64, String)>, ExecError> {
-        let mut found = Vec::new();
+    /// Reads the spans that started or arrived since the previous round.
+    fn read_recent(&self, engine: &LogsqlEngine, now: i64, rows: &mut RoundRows) -> Result<(), ExecError> {
+        let since = self.position.saturating_sub(OVERLAP);
+        let start = match self.previous_round {
+            Some(_) => since.saturating_sub(self.delay).max(self.first_start),
+            None => self.first_start,
+        };
+        let arrivals = to_instant(since.max(self.first_arrival)).zip(to_instant(self.position));
+        let read = TailRead {
+            starts: to_time_range(start, now.saturating_sub(self.delay)),
+            arrivals: arrivals.map(|(since, required_since)| ArrivalWindow { since, required_since }),
+            filter: SpanFilter::All,
+            seen: &self.seen,
+        };
+        self.read(engine, read, rows)
+    }
+
+    /// Reads the spans that ended recently, which finds most slow and late spans on nodes that do not report arrivals.
+    fn read_ended(&self, engine: &LogsqlEngine, now: i64, rows: &mut RoundRows) -> Result<(), ExecError> {
+        let end = now.saturating_sub(self.delay);
+        let since = end.saturating_sub(END_LOOKBACK).max(self.first_start);
+        let read = TailRead {
+            starts: to_time_range(since.saturating_sub(START_LOOKBACK), end),
+            arrivals: None,
+            filter: SpanFilter::between(SpanField::End, to_unix_nanos(since).0, u64::MAX),
+            seen: &self.seen,
+        };
+        self.read(engine, read, rows)
+    }
+
+    fn read(&self, engine: &LogsqlEngine, mut read: TailRead<'_>, found: &mut RoundRows) -> Result<(), ExecError> {
+        let own_range = self.query.time_range();
+        if own_range != LogsqlTimeRange::ALL {
+            let (start, end) = (to_unix_nanos(own_range.start), to_unix_nanos(own_range.end));
+            read.filter = read.filter.and(SpanFilter::between(SpanField::Start, start.0, end.0));
+        }
+        // `read` replaces this range, except in subqueries.
+        let start = self.position.saturating_sub(self.delay).saturating_sub(START_LOOKBACK);
+        let mut query = self.query.clone();
+        query.add_time_filter(start.min(own_range.end), i64::MAX);
         let writer = NdjsonWriter::for_query(&self.query);
-        let seen = &mut self.seen;
-        seen.round += 1;
-        self.engine.run(query, &mut |rows| {
+        let max_bytes = engine.limits().memory_limit() / 2;
+        engine.run_tail(&query, &read, &mut |rows| {
             for row in 0..rows.len() {
                 let time = parse_rfc3339(rows.get(TIME, row));
                 let time = time.ok_or_else(|| ExecError::Invalid(format!("live tailing needs the field {TIME}")))?;
                 let line = format_row(&writer, &rows, row);
-                if seen.insert(&line) && time >= min_time {
-                    found.push((time, line));
-                }
+                found.bytes += line.len();
+                found.lines.push((time, line));
             }
-            Ok(if seen.is_full() {
+            found.is_full = found.bytes > max_bytes;
+            Ok(if found.is_full {
                 RowDemand::Enough
             } else {
                 RowDemand::More
             })
-        })?;
-        Ok(found)
+        })
     }
 }
 
-/// Restricts `query` to spans that started or ended at or after `since`. Spans without an end time are judged by their
-/// start.
-fn started_or_ended_since(query: &LogsqlQuery, since: i64) -> LogsqlQuery {
-    let at_least = |field: &str| {
-        let range = NumberRange {
-            min: since as f64,
-            max: f64::INFINITY,
-            int_bounds: Some((since, i64::MAX)),
-            text: format!(">={since}"),
-        };
-        LogsqlFilter::Field(field.to_owned(), FieldTest::Range(range))
-    };
-    let recent = LogsqlFilter::or(vec![at_least("start_time_unix_nano"), at_least("end_time_unix_nano")]);
-    LogsqlQuery {
-        filter: LogsqlFilter::and(vec![recent, query.filter.clone()]),
-        ..query.clone()
-    }
+fn to_unix_nanos(time: i64) -> UnixNanos {
+    UnixNanos(time.max(0).unsigned_abs())
+}
+
+fn to_time_range(start: i64, end: i64) -> TimeRange {
+    TimeRange::new(to_unix_nanos(start.min(end)), to_unix_nanos(end))
+}
+
+/// Converts a past time to the monotonic clock.
+fn to_instant(time: i64) -> Option<Instant> {
+    let age = UnixNanos::now().0.saturating_sub(to_unix_nanos(time).0);
+    Instant::now().checked_sub(Duration::from_nanos(age))
 }
 
 fn format_row(writer: &NdjsonWriter, rows: &RowBlock, row: usize) -> String {
@@ -280,11 +331,12 @@ mod tests {
     use super::*;
     use crate::SelectConfig;
     use axum::body::BodyDataStream;
+    use common_macros::boxed_async;
     use common_memory_store::MemoryStore;
     use common_model::ids::{RequestId, SpanId, TraceId};
     use common_model::otlp::encode::{group_by_origin, protobuf};
     use common_model::span::Span;
-    use common_plan::contract::{BatchWrite, SpanSink as _};
+    use common_plan::contract::{BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink as _, SpanSource};
     use common_plan::schedule::QueryThreadPool;
     use futures::StreamExt as _;
     use tower::ServiceExt as _;
@@ -309,10 +361,10 @@ mod tests {
         store.write(batch).await.unwrap();
     }
 
-    async fn tail(store: &Arc<MemoryStore>, pipes: &str) -> BodyDataStream {
+    async fn tail(store: Arc<dyn SpanSource>, pipes: &str) -> BodyDataStream {
         let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
-        let runner = QueryRunner::new(SelectConfig::default().runner_options(), store.clone(), pool);
-        let uri = format!("/tail?query=*|{pipes}&refresh_interval=1ms&offset=0s");
+        let runner = QueryRunner::new(SelectConfig::default().runner_options(), store, pool);
+        let uri = format!("/tail?query=*|{pipes}&refresh_interval=1ms&offset=0s&start_offset=20s");
         let request = Request::get(uri).body(Body::empty()).unwrap();
         let router = LogsqlApi::new(Arc::new(runner)).router();
         router.oneshot(request).await.unwrap().into_body().into_data_stream()
@@ -331,40 +383,54 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn spans_are_sent_once_however_slow_or_late_they_are() {
+    async fn history_is_limited_and_new_spans_are_sent_once() {
         let spans = Arc::new(MemoryStore::new());
         store_span(&spans, "old", 30, 0).await;
         store_span(&spans, "first", 1, 0).await;
-        let mut lines = tail(&spans, "fields+_time,name").await;
+        let mut lines = tail(spans.clone(), "fields+_time,name").await;
         assert_eq!(next_names(&mut lines).await, ["first"]);
-        for (name, seconds_ago, duration_secs) in [
-            ("new", 1, 1),
-            ("exported late", 20, 0),
-            ("slow", 1_800, 1_799),
-            ("newest", 0, 0),
-        ] {
-            store_span(&spans, name, seconds_ago, duration_secs).await;
+        for name in ["new", "newest"] {
+            store_span(&spans, name, 0, 1).await;
             assert_eq!(next_names(&mut lines).await, [name]);
         }
+    }
+
+    /// Adds a caveat to every result of a store.
+    struct CaveatSource(Arc<MemoryStore>, CaveatReason);
+
+    #[boxed_async]
+    impl SpanSource for CaveatSource {
+        async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
+            context.caveats().add(self.1, "the cause");
+            self.0.query(plan, context).await
+        }
+    }
+
+    #[tokio::test]
+    async fn slow_spans_are_found_on_nodes_that_do_not_report_arrivals() {
+        let spans = Arc::new(MemoryStore::new());
+        store_span(&spans, "old", 1_800, 1).await;
+        store_span(&spans, "slow", 1_800, 1_800).await;
+        let source = Arc::new(CaveatSource(spans, CaveatReason::LongSpans));
+        let mut lines = tail(source, "fields+_time,name").await;
+        assert_eq!(next_names(&mut lines).await, ["slow"]);
+    }
+
+    #[tokio::test]
+    async fn a_gap_is_an_error_for_clients_without_markers() {
+        let source = Arc::new(CaveatSource(Arc::default(), CaveatReason::OmittedData));
+        let mut lines = tail(source, "fields+_time,name").await;
+        let error = lines.next().await.unwrap().unwrap_err();
+        assert!(error.to_string().contains("the cause"), "{error}");
     }
 
     #[tokio::test]
     async fn an_error_ends_the_response() {
         let spans = Arc::new(MemoryStore::new());
         store_span(&spans, "first", 1, 0).await;
-        let mut lines = tail(&spans, "copy+name+_time").await;
+        let mut lines = tail(spans, "copy+name+_time").await;
         let error = lines.next().await.unwrap().unwrap_err();
         assert_eq!(error.to_string(), "live tailing needs the field _time");
         assert!(lines.next().await.is_none());
-    }
-
-    #[test]
-    fn rows_are_forgotten_when_rounds_do_not_read_them_any_more() {
-        let mut seen = SeenRows::default();
-        assert!(seen.insert("a") && seen.insert("b") && !seen.insert("a"));
-        seen.round += 1;
-        assert!(!seen.insert("b"));
-        seen.retain_current_round();
-        assert!(seen.insert("a") && !seen.insert("b"));
     }
 }

@@ -15,7 +15,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use vtselect_runner::query::checks::{ConditionSyntax, ResultContents};
 
-use super::{ExplainReport, PlanRun};
+use super::{ExplainReport, PlanRun, TailRead};
 use vtselect_logsql::ast::{LogsqlFilter, LogsqlQuery, Pipe};
 use vtselect_logsql::exec::filters::{RowFilter, resolve_subqueries};
 use vtselect_logsql::exec::pipes::emit_from_counts;
@@ -130,6 +130,16 @@ impl LogsqlEngine {
         self.execute(query, out, RowConsumer::Spans(on_spans))
     }
 
+    /// Like [`Self::run`], for the spans of `read` that a live tail has not seen. Stops if it cannot remember more.
+    pub fn run_tail(
+        &self,
+        query: &LogsqlQuery,
+        read: &TailRead<'_>,
+        out: &mut RowBlockSink<'_>,
+    ) -> Result<(), ExecError> {
+        self.execute(query, out, RowConsumer::Tail(read))
+    }
+
     fn execute(
         &self,
         query: &LogsqlQuery,
@@ -147,6 +157,11 @@ impl LogsqlEngine {
         if planned.counts_rows() || matches!(consumer, RowConsumer::OuterPipes) {
             planned.add_weights(self.limits().sampling_rules())?;
         }
+        let mut tail = None;
+        if let RowConsumer::Tail(read) = consumer {
+            read.adapt(&mut planned.plan);
+            tail = Some(read);
+        }
         let mut checks = self.start_checks(&planned)?;
         // The subqueries of pipes such as `union` inherit this hint, because their rows are counted too.
         let engine = self.with_hints(PlanHints {
@@ -159,6 +174,7 @@ impl LogsqlEngine {
             engine: &engine,
             context: &context,
             planned: &planned,
+            tail,
         };
         match consumer {
             RowConsumer::Spans(on_spans) if planned.returns_whole_spans() => input.emit_spans(on_spans),
@@ -341,6 +357,8 @@ enum RowConsumer<'t, 'o> {
     Spans(&'t mut SpanCallback<'o>),
     /// The pipes of another query, which may count the rows.
     OuterPipes,
+    /// A live tail, which accepts each span once.
+    Tail(&'t TailRead<'t>),
 }
 
 /// A callback that receives whole spans.
@@ -351,7 +369,7 @@ pub type SpanCallback<'a> = dyn FnMut(Vec<Span>) -> Result<RowDemand, ExecError>
 pub(super) struct PlanAnnotations {
     pub residual: Option<String>,
     pub pipes: Vec<String>,
-    /// False for the lookups that a pipe makes by itself.
+    /// False for the lookups that a pipe makes by itself, and for live tails, which cannot explain a result.
     pub is_user_query: bool,
 }
 
@@ -360,6 +378,7 @@ struct PipelineInput<'a> {
     engine: &'a LogsqlEngine,
     context: &'a ExecContext,
     planned: &'a PlannedQuery<'a>,
+    tail: Option<&'a TailRead<'a>>,
 }
 
 impl PipelineInput<'_> {
@@ -387,7 +406,7 @@ impl PipelineInput<'_> {
         PlanAnnotations {
             residual: self.planned.residual.as_ref().map(LogsqlFilter::to_string),
             pipes: self.planned.pipes.iter().map(Pipe::to_string).collect(),
-            is_user_query: true,
+            is_user_query: self.tail.is_none(),
         }
     }
 
@@ -408,10 +427,20 @@ impl PipelineInput<'_> {
         visit: &mut dyn FnMut(ResultRowBatch) -> Result<RowDemand, ExecError>,
     ) -> Result<(), ExecError> {
         let plan = self.planned.plan.clone();
-        self.engine.for_each_part(plan, self.explain(), &mut |result| {
+        let engine = self.engine.with_hints(PlanHints {
+            arrivals: self.tail.and_then(|tail| tail.arrivals),
+            ..self.engine.hints
+        });
+        engine.for_each_part(plan, self.explain(), &mut |result| {
             if let QueryResult::Rows { parts, .. } = result {
-                for part in parts {
-                    if visit(part)? == RowDemand::Enough {
+                for mut part in parts {
+                    if let Some(tail) = self.tail {
+                        tail.retain_unseen(&mut part);
+                        if part.is_empty() {
+                            continue;
+                        }
+                    }
+                    if visit(part)? == RowDemand::Enough || self.tail.is_some_and(|tail| tail.seen.is_full()) {
                         return Ok(RowDemand::Enough);
                     }
                 }

@@ -6,6 +6,8 @@ mod engine;
 mod report;
 mod shape;
 mod streams;
+mod tail;
 
 pub use engine::{LogsqlEngine, LogsqlRequestContext, SpanCallback};
 pub use report::{ExplainReport, PlanRun};
+pub use tail::{SeenSpans, TailRead};

@@ -7,7 +7,7 @@ use super::group_filters::GroupFilterProbe;
 use super::hidden::HiddenRowFilter;
 use super::summaries::DistantSearch;
 use super::weights;
-use crate::store::{BlockAdjacency, HeadBatch, HeadReaderGuard, RollupStore, StoreView, UsageMeter};
+use crate::store::{ArrivalKey, BlockAdjacency, HeadBatch, HeadReaderGuard, RollupStore, StoreView, UsageMeter};
 use common_cluster::{Extent, SlotSet};
 use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
@@ -99,6 +99,8 @@ pub(super) struct LeafQuery {
     /// partitions for every trace.
     pub(super) max_trace_duration: Option<Duration>,
     pub(super) distant_search: DistantSearch,
+    /// The spans that started before the time range and arrived in the window of a live tail, sorted.
+    pub(super) late_spans: Vec<ArrivalKey>,
     matches_overlap: bool,
     /// The slots and epochs that this node is queried for. `None` on a standalone node, which serves all of them.
     extent: Option<ExtentFilter>,
@@ -182,6 +184,7 @@ impl LeafQuery {
             rollups: None,
             max_trace_duration: None,
             distant_search: DistantSearch::default(),
+            late_spans: Vec::new(),
             extent: None,
             corruption_policy: CorruptionPolicy::Fail,
             counters: ScanCounters::default(),

@@ -1,6 +1,7 @@
 //! Returns individual matching rows, as complete spans or as selected columns. With a sort order and a limit, the sort
 //! column is read first and only the top rows are materialized. Otherwise rows are materialized as they are found.
 
+mod late;
 mod materialize;
 mod rank;
 mod source;
@@ -11,6 +12,7 @@ mod top_k;
 use super::fanout;
 use super::query::LeafQuery;
 use super::stream::LeafResultSender;
+use crate::store::ArrivalKey;
 use common_plan::query::{QueryResult, RowOrder, RowProjection, RowsQuery};
 use common_plan::schedule::maybe_yield;
 pub(super) use source::{ScanSource, SourceReader};
@@ -28,8 +30,14 @@ pub(super) fn send_rows(
 ) -> Result<(), StorageError> {
     match (&spec.order, spec.limit) {
         (_, Some(0)) => {}
-        (RowOrder::Any, limit) => send_unordered(query, sender, &spec.projection, limit.unwrap_or(usize::MAX))?,
-        (_, None) => send_unordered(query, sender, &spec.projection, usize::MAX)?,
+        (RowOrder::Any, Some(limit)) => send_unordered(query, sender, &spec.projection, limit, None)?,
+        (_, None) => {
+            send_unordered(query, sender, &spec.projection, usize::MAX, None)?;
+            if let Some(late_query) = late::query_for_late_spans(query)? {
+                let only = Some(query.late_spans.clone());
+                send_unordered(&Arc::new(late_query), sender, &spec.projection, usize::MAX, only)?;
+            }
+        }
         (order, Some(limit)) => {
             let (sources, best) = top_k::find_top_rows(query, order, limit)?;
             let producer = RowResultProducer {
@@ -38,6 +46,7 @@ pub(super) fn send_rows(
                 projection: spec.projection.clone(),
                 sources,
                 remaining: AtomicUsize::new(0),
+                only: None,
             };
             producer.send_top_rows(best)?;
         }
@@ -58,6 +67,7 @@ fn send_unordered(
     sender: &Arc<LeafResultSender>,
     projection: &RowProjection,
     limit: usize,
+    only: Option<Vec<ArrivalKey>>,
 ) -> Result<(), StorageError> {
     let heads = query.candidate_heads().cloned().map(ScanSource::Head);
     let blocks = query.candidate_blocks()?.into_iter().map(ScanSource::Block);
@@ -67,6 +77,7 @@ fn send_unordered(
         projection: projection.clone(),
         sources: heads.chain(blocks).collect(),
         remaining: AtomicUsize::new(limit),
+        only,
     });
     let shared = producer.clone();
     fanout::for_each(
@@ -85,6 +96,8 @@ struct RowResultProducer {
     sources: Arc<[ScanSource]>,
     /// Number of rows still needed by an unordered query.
     remaining: AtomicUsize,
+    /// If set, an unordered query returns no other spans. Sorted.
+    only: Option<Vec<ArrivalKey>>,
 }
 
 impl RowResultProducer {
@@ -98,11 +111,16 @@ impl RowResultProducer {
         else {
             return Ok(ControlFlow::Break(()));
         };
-        if !source.may_match(query) {
+        let only = self.only.as_deref();
+        let starts = (source.min_start(), source.max_start());
+        if only.is_some_and(|spans| late::starting_within(spans, starts).is_empty()) || !source.may_match(query) {
             return Ok(ControlFlow::Continue(()));
         }
         source.read(query, |reader| {
-            let found = query.matching_rows(reader.source())?;
+            let found = match only {
+                Some(spans) => late::matching_rows(query, spans, reader.source())?,
+                None => query.matching_rows(reader.source())?,
+            };
             let Some(matching) = found else { return Ok(()) };
             query.record_rows_scanned(reader.source());
             source.record_block_scanned(query);

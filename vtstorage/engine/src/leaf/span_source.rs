@@ -7,7 +7,7 @@ use super::group_filters::GroupFilterProbe;
 use super::query::{CorruptionFlag, LeafQuery, TraceIndex, mark_partial_or_fail};
 use super::stream::{LeafResultPart, LeafResultStream};
 use super::{ColdPartitions, Leaf, execute};
-use crate::store::{BlockFinder, Engine, FilterValueHashes, StoreView, VariantSelector};
+use crate::store::{ArrivalKey, BlockFinder, Engine, FilterValueHashes, StoreView, VariantSelector};
 use common_cluster::{Extent, NodeResponsePart, NodeResponseStream};
 use common_macros::boxed_async;
 use common_model::date::Date;
@@ -105,6 +105,23 @@ fn report_evicted_days(engine: &Engine, plan: &QueryPlan, requested_start: UnixN
     }
 }
 
+/// Returns the spans that a live tail reads in addition to those of its time range. Adds a caveat if some may be missing.
+fn late_spans(engine: &Engine, plan: &QueryPlan, context: &QueryContext) -> Vec<ArrivalKey> {
+    let (Some(window), QueryShape::Rows(_)) = (context.options().hints.arrivals, &plan.shape) else {
+        return Vec::new();
+    };
+    let late = engine.visible_range(plan.tenant, TimeRange::ALL).start.0..plan.range.start.0;
+    let (spans, is_complete) = (engine.arrival_log()).read(plan.tenant, window, |start| late.contains(&start));
+    if !is_complete {
+        context.caveats().add(
+            CaveatReason::OmittedData,
+            "storage no longer knows which slow or late spans have arrived, because of a restart, a rebalancing or a \
+             long pause",
+        );
+    }
+    spans
+}
+
 fn build_query(
     engine: &Engine,
     plan: QueryPlan,
@@ -121,6 +138,7 @@ fn build_query(
     query.max_trace_duration = max_trace_duration;
     query.meter = Some(engine.usage_meter());
     query.rollups = rollups;
+    query.late_spans = late_spans(engine, &query.plan, &query.context);
     let head_bytes = query.view.retain_heads_of(query.plan.tenant);
     // An erasure would have to start again. It also relies on no derived data.
     if !query.context.is_for_erasure() {

@@ -98,6 +98,7 @@ pub use hints::{Hint, HintPin, HintStore};
 pub use maintenance::gauges::EngineStats;
 pub use maintenance::settings::mark_restored;
 pub(crate) use memory::adjacency::BlockAdjacency;
+pub(crate) use memory::arrival_log::{ArrivalKey, ArrivalLog};
 pub use memory::block_list::BlockList;
 pub(crate) use memory::block_list::TenantBlocks;
 pub(crate) use memory::readers::HeadReaderGuard;

@@ -90,7 +90,7 @@ impl SentRows {
 }
 
 /// Returns the hash of each row.
-pub(in crate::query) fn row_hashes(part: &ResultRowBatch) -> Vec<u64> {
+pub fn row_hashes(part: &ResultRowBatch) -> Vec<u64> {
     match part {
         ResultRowBatch::Spans(spans) => spans.iter().map(hash_span).collect(),
         ResultRowBatch::Columns(rows) => (0..rows.len).map(|row| hash_column_row(rows, row)).collect(),
@@ -159,7 +159,8 @@ fn hash_attributes(hash: &mut Xxh3, entries: &[Attribute]) {
     }
 }
 
-pub(in crate::query) fn retain_rows(part: &mut ResultRowBatch, keep: &[bool]) {
+/// Removes the rows for which `keep` is false.
+pub fn retain_rows(part: &mut ResultRowBatch, keep: &[bool]) {
     match part {
         ResultRowBatch::Spans(spans) => retain_by_mask(spans, keep),
         ResultRowBatch::Columns(rows) => {

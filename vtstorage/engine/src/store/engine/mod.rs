@@ -167,6 +167,10 @@ impl Engine {
         self.inner.heads.readers.register(context, bytes)
     }
 
+    pub(crate) fn arrival_log(&self) -> &super::ArrivalLog {
+        &self.inner.heads.arrivals
+    }
+
     /// Returns the earliest and latest possible value of the current time.
     pub fn now(&self) -> CurrentTimeBounds {
         self.inner.retained_days.now()

@@ -8,6 +8,7 @@
 //! Batches are written to the WAL concurrently, but inserted into the head one at a time: each is compared with all
 //! earlier ones.
 
+use super::arrival_log::ArrivalLog;
 use super::readers::HeadReaders;
 use super::recent::{DuplicateCandidates, RecentSpans};
 use super::view::{HeadBatch, HeadChunk, HeadList, PartitionMap, StoreView, coalesce};
@@ -106,6 +107,7 @@ pub(crate) struct HeadManager {
     state: Mutex<HeadsAndBlocks>,
     pub(crate) limits: HeadLimits,
     pub(crate) readers: Arc<HeadReaders>,
+    pub(crate) arrivals: ArrivalLog,
 }
 
 /// The outcome of an append: whether it sealed a head.
@@ -143,6 +145,8 @@ impl HeadManager {
             state: Mutex::new(state),
             limits,
             readers: Arc::default(),
+            // With the default limit, these are the last 650,000 spans.
+            arrivals: ArrivalLog::new(limits.bytes / 4),
         }
     }
 
@@ -298,6 +302,7 @@ impl HeadManager {
     /// Records the start times of a block that has bypassed the heads, so that duplicates of its spans are detected.
     pub(crate) fn record_stored(&self, starts: &RangeInclusive<u64>) {
         self.insert_lock.lock().add_stored(starts);
+        self.arrivals.record_copy();
     }
 
     /// Runs `work` while no batch is being inserted, so that no row is superseded. This is needed to replace rows with

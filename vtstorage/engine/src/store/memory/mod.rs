@@ -8,6 +8,7 @@
 //! spans (`recent`). A second lock guards the state that queries take their view from, and is held only briefly.
 
 pub(super) mod adjacency;
+pub(super) mod arrival_log;
 pub(super) mod block_list;
 pub(super) mod heads;
 pub(super) mod readers;

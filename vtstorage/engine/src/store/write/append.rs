@@ -269,6 +269,10 @@ impl SpanWriter {
         };
         let incoming = batch.batch.clone();
         let appended = self.heads.append(batch, record.len() as u64, write_wal, deduplicate)?;
+        match origin {
+            WriteOrigin::Client => self.heads.arrivals.record(&incoming),
+            WriteOrigin::Transfer | WriteOrigin::Repair => self.heads.arrivals.record_copy(),
+        }
         if appended.sealed {
             self.flushes.signal.raise();
         }
