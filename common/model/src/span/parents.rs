@@ -5,8 +5,9 @@
 //! - Zipkin clients pass their span id to the server, whose span then has the same id, and the same parent or none. A
 //!   Collector forwards both spans unchanged. Such a server span is the child of the client span, and gets the children.
 //! - vt's own Zipkin receiver gives such a server span a [new id](SpanId::unshared), but its children may arrive in an
-//!   earlier request and keep the old one. In a tree, the server span gets these children too. The service graph finds
-//!   the same call either way.
+//!   earlier request and keep the old one. In a tree, the server span gets these children too, except those that started
+//!   before it: its children use its clock, so those belong to the client. The service graph finds the same call either
+//!   way.
 //! - Where a tree is needed, the first span of a cycle becomes a root.
 
 use super::{Span, SpanKind};
@@ -61,6 +62,8 @@ pub struct SpanLineage {
     pub id: SpanId,
     pub parent: Option<SpanId>,
     pub kind: SpanKind,
+    /// In nanoseconds. Only [`early_children`] depend on it.
+    pub start: u64,
 }
 
 impl From<&Span> for SpanLineage {
@@ -69,14 +72,21 @@ impl From<&Span> for SpanLineage {
             id: span.span_id,
             parent: span.parent_span_id,
             kind: span.kind,
+            start: span.start.0,
         }
     }
 }
 
 /// Returns the parent of each span, without cycles.
 pub fn resolve_tree(spans: impl IntoIterator<Item = SpanLineage>) -> Vec<ParentRef> {
+    let spans = Vec::from_iter(spans);
     let mut resolver = ParentResolver::default();
-    resolver.resolve_with_early_children(spans);
+    resolver.resolve(spans.iter().copied());
+    for (child, server) in early_children(spans.iter().copied()) {
+        if let Some(parent) = resolver.parents.get_mut(child) {
+            *parent = ParentRef::At(server);
+        }
+    }
     break_cycles(&mut resolver.parents);
     resolver.parents
 }
@@ -126,44 +136,33 @@ impl ParentResolver {
         }
         &self.parents
     }
-
-    /// Like [`Self::resolve`], but a server span that got a new id also gets the children that name its old one.
-    pub fn resolve_with_early_children(&mut self, spans: impl IntoIterator<Item = SpanLineage>) -> &[ParentRef] {
-        self.resolve(spans);
-        let ids = self.ids.iter().copied().zip(self.parent_ids.iter().copied());
-        for (child, server) in early_children(ids) {
-            if let Some(parent) = self.parents.get_mut(child) {
-                *parent = ParentRef::At(server);
-            }
-        }
-        &self.parents
-    }
 }
 
 /// Applies the rule for early children to the parent ids of a trace, for clients that build the tree themselves.
 pub fn reparent_early_children(spans: &mut [Span]) {
-    for (child, _) in early_children(spans.iter().map(|span| (span.span_id, span.parent_span_id))) {
+    for (child, _) in early_children(spans.iter().map(SpanLineage::from)) {
         if let Some(child) = spans.get_mut(child) {
             child.parent_span_id = child.parent_span_id.map(SpanId::unshared);
         }
     }
 }
 
-/// Takes the id and parent id of each span. Returns the index of each span whose parent id is the old id of a server
-/// span, with the index of that server span.
-fn early_children(spans: impl Iterator<Item = (SpanId, Option<SpanId>)> + Clone) -> Vec<(usize, u32)> {
+/// Returns the index of each child that names a server span by its old id, with the index of that server span.
+pub fn early_children(spans: impl Iterator<Item = SpanLineage> + Clone) -> Vec<(usize, u32)> {
     let mut servers_by_old_id = HashMap::new();
-    for (index, (id, parent)) in (0..).zip(spans.clone()) {
-        if parent == Some(id.unshared()) && parent != Some(id) {
-            servers_by_old_id.entry(id.unshared()).or_insert(index);
+    for (index, span) in (0..).zip(spans.clone()) {
+        let old_id = span.id.unshared();
+        if span.parent == Some(old_id) && old_id != span.id {
+            servers_by_old_id.entry(old_id).or_insert((index, span.start));
         }
     }
     if servers_by_old_id.is_empty() {
         return Vec::new();
     }
-    let children = spans.enumerate().filter_map(|(index, (id, parent))| {
-        let parent = parent.filter(|parent| *parent != id && *parent != id.unshared())?;
-        Some((index, *servers_by_old_id.get(&parent)?))
+    let children = spans.enumerate().filter_map(|(index, span)| {
+        let parent = span.parent.filter(|id| *id != span.id && *id != span.id.unshared())?;
+        let (server, server_start) = *servers_by_old_id.get(&parent)?;
+        (span.start >= server_start).then_some((index, server))
     });
     children.collect()
 }
@@ -250,6 +249,7 @@ mod tests {
                     id: SpanId([id; 8]),
                     parent: (parent != 0).then_some(SpanId([parent; 8])),
                     kind,
+                    start: 0,
                 });
             assert_eq!(&resolve_tree(lineages)[..spans.len()], expected, "{padding}");
         }
@@ -300,6 +300,17 @@ mod tests {
         reparent_early_children(&mut spans);
         let parents = spans.map(|span| span.parent_span_id.map(|id| id.0[0]));
         assert_eq!(parents, [None, Some(!2), Some(2), Some(!2)]);
+    }
+
+    #[test]
+    fn a_client_keeps_the_children_that_started_before_its_server() {
+        let spans = [(2, 1, 10), (3, 2, 19), (4, 2, 20), (!2, 2, 20)].map(|(id, parent, start)| SpanLineage {
+            id: SpanId([id; 8]),
+            parent: Some(SpanId([parent; 8])),
+            kind: INTERNAL,
+            start,
+        });
+        assert_eq!(resolve_tree(spans), [Missing, At(0), At(3), At(0)]);
     }
 
     #[test]

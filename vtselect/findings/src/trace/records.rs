@@ -29,6 +29,7 @@ impl OutlineRecord {
             id: self.id,
             parent: self.parent,
             kind: SpanKind(self.kind.into()),
+            start: self.start,
         }
     }
 }

@@ -80,6 +80,7 @@ impl<'s, 'g> TraceCalls<'s, 'g> {
             id: span.id,
             parent: ancestor(span),
             kind: SpanKind::UNSPECIFIED,
+            start: span.start,
         });
         resolve_tree(lineages).iter().map(|parent| parent.index()).collect()
     }

@@ -34,6 +34,7 @@ impl SpanForest {
             id: node.span_id,
             parent: Some(node.parent).filter(|parent| !parent.is_zero()),
             kind: SpanKind(node.kind),
+            start: node.start,
         });
         let parents = resolve_tree(lineages).into_iter().map(|parent| match parent {
             ParentRef::At(index) => index,

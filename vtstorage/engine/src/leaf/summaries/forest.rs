@@ -4,7 +4,7 @@ use super::numbered_spans::NumberedSpans;
 use crate::leaf::query::LeafQuery;
 use common_model::ids::SpanId;
 use common_model::span::SpanKind;
-use common_model::span::parents::{ParentRef, ParentResolver, SpanLineage, resolve_tree};
+use common_model::span::parents::{ParentRef, ParentResolver, SpanLineage, early_children, resolve_tree};
 use common_plan::query::SpanField;
 use common_plan::query::traces::SpanRelation;
 use common_plan::schedule::maybe_yield;
@@ -35,16 +35,17 @@ impl SpanForest {
         spans: &RowSet,
     ) -> Result<(Self, Vec<u32>), StorageError> {
         let [ids, parent_ids] = batch.load_numbers(query, [SpanField::SpanId, SpanField::ParentSpanId], spans)?;
-        let lineage = |span: u32, kind: SpanKind| SpanLineage {
+        let lineage = |span: u32, kind: SpanKind, start: u64| SpanLineage {
             id: SpanId(ids[span as usize].to_be_bytes()),
             parent: Some(SpanId(parent_ids[span as usize].to_be_bytes())).filter(|parent| !parent.is_zero()),
             kind,
+            start,
         };
         let mut forest = Self(vec![NO_PARENT; batch.count as usize]);
         let mut resolver = ParentResolver::default();
         let mut members = Vec::new();
         let mut sorted_ids = Vec::new();
-        // The order of the spans matters only if some share an id or form a cycle.
+        // The order of the spans matters only if some share an id, name a server by its old id, or form a cycle.
         let mut irregular_traces = Vec::new();
         for trace in batch.traces.iter().filter(|trace| spans.contains_any(&trace.rows)) {
             if trace.trace % TRACES_PER_YIELD == 0 {
@@ -55,9 +56,12 @@ impl SpanForest {
             sorted_ids.clear();
             sorted_ids.extend(members.iter().map(|span| ids[*span as usize]));
             sorted_ids.sort_unstable();
-            let lineages = members.iter().map(|span| lineage(*span, SpanKind::default()));
-            forest.set_parents(&members, resolver.resolve_with_early_children(lineages));
-            if !sorted_ids.is_sorted_by(|a, b| a < b) || members.iter().any(|span| forest.may_begin_cycle(*span)) {
+            let lineages = members.iter().map(|span| lineage(*span, SpanKind::default(), 0));
+            forest.set_parents(&members, resolver.resolve(lineages.clone()));
+            if !sorted_ids.is_sorted_by(|a, b| a < b)
+                || !early_children(lineages).is_empty()
+                || members.iter().any(|span| forest.may_begin_cycle(*span))
+            {
                 irregular_traces.push(trace);
             }
         }
@@ -74,7 +78,9 @@ impl SpanForest {
             members.clear();
             members.extend(trace.rows.clone().filter(|span| spans.contains(*span)));
             members.sort_unstable_by_key(order);
-            let lineages = members.iter().map(|span| lineage(*span, SpanKind(kind(*span))));
+            let lineages = members
+                .iter()
+                .map(|span| lineage(*span, SpanKind(kind(*span)), starts[*span as usize]));
             forest.set_parents(&members, &resolve_tree(lineages));
             if !members.is_sorted_by(|a, b| order(a) < order(b)) {
                 unresolved.push(trace.trace);

@@ -115,6 +115,7 @@ impl FragmentJoin {
                     id: ids.span,
                     parent: (node.parent != ParentRef::None).then_some(ids.parent),
                     kind: node.kind,
+                    start: 0,
                 });
             }
             found.is_some()

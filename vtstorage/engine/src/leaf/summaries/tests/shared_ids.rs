@@ -4,6 +4,7 @@ use super::roots::{canonical_string, expected};
 use super::slices::{HOUR, hourly_view, named, run, search, span};
 use crate::leaf::testing::NOON;
 use crate::leaf::tests::plan;
+use common_model::ids::SpanId;
 use common_model::span::{Span, SpanKind};
 use common_model::time::TimeRange;
 use common_plan::contract::QueryContext;
@@ -25,6 +26,10 @@ fn the_server_is_the_child_of_its_client_in_one_block_and_in_several() {
             with_kind(SpanKind::CLIENT, span(0, 2, "client", NOON + gap)),
             with_kind(SpanKind::SERVER, server),
             span(0, 3, "work", NOON + 3 * gap),
+            Span {
+                span_id: SpanId([9; 8]),
+                ..span(0, 3, "connect", NOON + gap)
+            },
         ];
         let view = hourly_view(&spans, 0..=u64::MAX);
         for (left, relation, right, is_match) in [
@@ -34,6 +39,7 @@ fn the_server_is_the_child_of_its_client_in_one_block_and_in_several() {
             ("client", Descendant, "work", true),
             ("root", Child, "server", false),
             ("client", Child, "work", false),
+            ("client", Child, "connect", has_new_id),
             ("client", Sibling, "server", false),
             ("server", Sibling, "work", false),
         ] {
