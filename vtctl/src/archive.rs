@@ -5,6 +5,7 @@ use super::requests::{self, NodeRequestError};
 use super::tenant::TenantRef;
 use clap::{Args, Subcommand};
 use common_model::ids::TraceId;
+use common_model::pasted::PastedId as _;
 use std::time::Duration;
 
 /// A request runs several queries, each with the server's time limit.
@@ -22,9 +23,15 @@ pub(crate) struct ArchiveArguments {
 #[derive(Subcommand, Clone, PartialEq, Eq, Debug)]
 enum ArchiveAction {
     /// Copy a trace to the archive, and verify the copy. Repeat it to add late spans
-    Add { trace_id: TraceId },
+    Add {
+        #[arg(value_parser = TraceId::from_pasted)]
+        trace_id: TraceId,
+    },
     /// Show the number of spans and the expiry date of an archived trace
-    Show { trace_id: TraceId },
+    Show {
+        #[arg(value_parser = TraceId::from_pasted)]
+        trace_id: TraceId,
+    },
 }
 
 /// Returns the response in JSON.

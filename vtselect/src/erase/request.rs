@@ -12,7 +12,7 @@ use common_model::span::SERVICE_NAME;
 use common_model::span::weight::WEIGHT_KEY;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::SpanSource;
-use common_plan::query::scalar::{TimeArgument, TimeRole};
+use common_plan::query::scalar::{TimeArgument, TimeError, TimeRole};
 use common_server::access::{Permission, Principal};
 use common_server::audit::AuditContext;
 use common_server::running_queries::QueryCaller;
@@ -239,9 +239,8 @@ fn parse_trace_ids(text: &str) -> Result<Vec<TraceId>, ParamError> {
 
 fn parse_range(params: &UrlParams) -> Result<TimeRange, ParamError> {
     let resolve = |time: TimeArgument| time.resolve(UnixNanos::default());
-    let start = parse_absolute_time(params, "start", TimeRole::Start)?.map_or(TimeRange::ALL.start, resolve);
-    // An end in the far future may be a typo, which would erase more than intended.
-    let end_argument = parse_absolute_time(params, "end", TimeRole::Exact)?;
+    let start = parse_absolute_time(params, "start")?.map_or(TimeRange::ALL.start, resolve);
+    let end_argument = parse_absolute_time(params, "end")?;
     let end = end_argument.map_or(TimeRange::ALL.end, resolve);
     if end < start {
         return Err(ParamError::InvalidCombination("end is before start"));
@@ -257,19 +256,19 @@ fn parse_range(params: &UrlParams) -> Result<TimeRange, ParamError> {
     }
 }
 
-fn parse_absolute_time(
-    params: &UrlParams,
-    name: &'static str,
-    role: TimeRole,
-) -> Result<Option<TimeArgument>, ParamError> {
+/// A time in the distant past or future may be a typo, which would erase more than intended. Only a start of exactly 0
+/// stands for no bound.
+fn parse_absolute_time(params: &UrlParams, name: &'static str) -> Result<Option<TimeArgument>, ParamError> {
     let Some(text) = params.get(name) else { return Ok(None) };
-    match TimeArgument::parse(text, role).map_err(|error| ParamError::unparsable(name, error))? {
-        TimeArgument::Relative(_) => Err(ParamError::invalid(
+    match TimeArgument::parse(text, TimeRole::Exact) {
+        Ok(TimeArgument::Relative(_)) => Err(ParamError::invalid(
             name,
             "must be an absolute time such as 2026-12-20T08:00:00Z: a relative time would move between the dry run \
              and the erasure",
         )),
-        time => Ok(Some(time)),
+        Ok(time) => Ok(Some(time)),
+        Err(TimeError::Implausible { nanos: 0, .. }) if name == "start" => Ok(None),
+        Err(error) => Err(ParamError::unparsable(name, error)),
     }
 }
 
@@ -359,6 +358,14 @@ mod tests {
     }
 
     #[test]
+    fn a_start_of_zero_is_no_bound() {
+        for form in ["start=0", "start=1970-01-01", "start=1970-01-01T00:00:00Z"] {
+            let range = parse_range(&UrlParams::parse(Some(form))).unwrap();
+            assert_eq!(range, TimeRange::ALL, "{form}");
+        }
+    }
+
+    #[test]
     fn parameters_that_could_erase_too_much_are_rejected() {
         for (form, expected) in [
             ("what=traces", "one of q"),
@@ -368,6 +375,11 @@ mod tests {
             ("what=traces&q={}&strat=5", "\"strat\""),
             ("what=traces&q={}&end=5&end=6", "end is given more"),
             ("what=traces&q={}&start=170000000", "not a plausible time"),
+            ("what=traces&q={}&start=-1700000000", "not a plausible time"),
+            ("what=traces&q={}&start=1926-12-20T08:00:00Z", "not a plausible time"),
+            ("what=traces&q={}&start=1970-01-21T20:00:00Z", "not a plausible time"),
+            ("what=traces&q={}&start=7", "not a plausible time"),
+            ("what=traces&q={}&end=0", "not a plausible time"),
             ("what=traces&q={}&end=7700000000", "not a plausible time"),
             ("what=traces&trace_id=5b8efff7", "a complete id"),
             ("what=traces&q={}&start=", "start is empty"),
@@ -383,7 +395,7 @@ mod tests {
             ("what=attribute&q={}&key=a&level=trace", "level must be"),
             ("what=attribute&q={}&key=service.name&level=resource", "erase the spans"),
             ("what=spans&trace_id=ab", "whole traces"),
-            ("what=traces&trace_id=ab&start=5", "whole traces"),
+            ("what=traces&trace_id=ab&start=1700000000", "whole traces"),
             ("what=traces&trace_id=ab,", "trace_id:"),
         ] {
             let message = parse_strict(form, &[])

@@ -120,7 +120,7 @@ async fn counts_rows_hint_reaches_nested_subqueries_but_not_later_ones() {
 #[tokio::test]
 async fn promql_looks_up_attributes_in_its_own_time_range() {
     let expression = "sum+by+(http_route)(rate(traces_spanmetrics_calls_total%5B5m%5D))";
-    let all = recorded_queries(&format!("prometheus/api/v1/query?query={expression}&time=1000000")).await;
+    let all = recorded_queries(&format!("prometheus/api/v1/query?query={expression}&time=1700000000")).await;
     assert!(matches!(all[0].plan.shape, QueryShape::Catalog(_)), "{all:?}");
-    assert_eq!(all[0].plan.range.start, UnixNanos::from_secs(1_000_000 - 300));
+    assert_eq!(all[0].plan.range.start, UnixNanos::from_secs(1_700_000_000 - 300));
 }
