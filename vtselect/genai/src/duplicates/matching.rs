@@ -16,7 +16,8 @@ use std::collections::{BTreeMap, HashMap};
 /// A span may extend this far beyond the span that wraps it, because their clocks are read separately.
 const CLOCK_TOLERANCE_NANOS: u64 = 5_000_000;
 
-/// A span is compared with at most this many earlier spans that have its id or token counts.
+/// A span is compared with this many earlier spans that have its id or token counts. Beyond them, it can only match a
+/// concurrent span of another instrumentation.
 pub(super) const MAX_COMPARISONS: usize = 64;
 
 /// A span that must not be counted.
@@ -48,12 +49,20 @@ pub fn find_duplicates(candidates: &AggregateGroups) -> Result<Vec<DuplicateSpan
         maybe_yield()?;
         let mut calls = TraceCalls::new(trace);
         calls.match_nested_spans();
-        calls.match_unrelated_spans(|span| Some(&*span.call_id).filter(|id| !id.is_empty()));
-        calls.match_unrelated_spans(|span| Some((span.input?.reported, span.output.map(|output| output.reported))));
+        calls.match_unrelated_spans(|span| Some(&*span.call_id).filter(|id| !id.is_empty()))?;
+        calls.match_unrelated_spans(|span| Some((span.input?.reported, span.output.map(|output| output.reported))))?;
         calls.match_totals_around_agents();
         duplicates.extend(calls.duplicates());
     }
     Ok(duplicates)
+}
+
+/// A span that later ones are compared with. Its other fields also cover the earlier spans with its key.
+#[derive(Clone, Copy)]
+struct UnmatchedSpan {
+    index: usize,
+    latest_end: u64,
+    has_several_scopes: bool,
 }
 
 /// The candidates of one trace, sorted by start and grouped into calls.
@@ -155,20 +164,35 @@ impl<'s, 'g> TraceCalls<'s, 'g> {
 
     /// Matches spans with equal keys. An instrumentation that does not set the trace context creates no ancestor of the
     /// client's span.
-    fn match_unrelated_spans<K: Ord>(&mut self, key: impl Fn(&'s CallSpan<'g>) -> Option<K>) {
+    fn match_unrelated_spans<K: Ord>(&mut self, key: impl Fn(&'s CallSpan<'g>) -> Option<K>) -> Result<(), QueryError> {
         let spans = self.spans;
-        let mut earlier_by_key = BTreeMap::<K, Vec<usize>>::new();
+        let mut earlier_by_key = BTreeMap::<K, Vec<UnmatchedSpan>>::new();
         for (index, span) in spans.iter().enumerate() {
             let Some(key) = key(span).filter(|_| self.replaced_by[index].is_none()) else {
                 continue;
             };
             let earlier = earlier_by_key.entry(key).or_default();
-            let mut recent = earlier.iter().copied().rev().take(MAX_COMPARISONS);
-            match recent.find(|other| self.is_same_unrelated_call(*other, index)) {
-                Some(twin) => self.merge(twin, index),
-                None => earlier.push(index),
+            let may_match_up_to = |other: &UnmatchedSpan| {
+                span.start < other.latest_end && (other.has_several_scopes || spans[other.index].scope != span.scope)
+            };
+            let twin = (earlier.iter().rev().enumerate())
+                .take_while(|(rank, other)| *rank < MAX_COMPARISONS || may_match_up_to(other))
+                .map(|(_, other)| other.index)
+                .find(|other| self.is_same_unrelated_call(*other, index));
+            if let Some(twin) = twin {
+                self.merge(twin, index);
+            } else {
+                let last = earlier.last().copied();
+                earlier.push(UnmatchedSpan {
+                    index,
+                    latest_end: last.map_or(0, |last| last.latest_end).max(span.end()),
+                    has_several_scopes: last
+                        .is_some_and(|last| last.has_several_scopes || spans[last.index].scope != span.scope),
+                });
             }
+            maybe_yield()?;
         }
+        Ok(())
     }
 
     fn is_same_unrelated_call(&self, earlier: usize, later: usize) -> bool {

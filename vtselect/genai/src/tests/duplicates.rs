@@ -163,6 +163,14 @@ fn siblings_of_different_instrumentations_are_matched_in_pairs() {
 }
 
 #[test]
+fn any_number_of_concurrent_calls_with_equal_counts_are_matched_in_pairs() {
+    let outer = (1..=100).map(|id| report((id, 255), 10..20, "framework", CALL, "in=9 out=2"));
+    let inner = (101..=200).map(|id| report((id, 255), 11..19, "client", CALL, "in=9 out=2"));
+    let spans = Vec::from_iter(outer.chain(inner));
+    assert_eq!(duplicate_ids(&spans), Vec::from_iter(1..=100));
+}
+
+#[test]
 fn a_tool_call_counts_once_but_a_subagent_may_call_the_same_tool() {
     let spans = [
         report((1, 0), 10..20, "framework", TOOL, ""),

@@ -16,10 +16,11 @@
 use super::ConnectionType;
 use common_model::span::SpanKind;
 use common_model::span::parents::ParentRef;
-use hashbrown::HashSet;
+use hashbrown::{HashMap, HashSet};
+use std::ops::ControlFlow::{self, Break, Continue};
 
-/// Maximum number of ancestors that are searched for the caller of a span.
-const MAX_CALLER_SEARCH_DEPTH: usize = 64;
+/// A search for a caller caches its outcome for the ancestors beyond this many, so that deep traces take linear time.
+const UNCACHED_ANCESTORS: usize = 64;
 
 /// The properties of a span that are needed to derive calls.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -73,11 +74,14 @@ impl GraphSpan {
 pub struct CallMatcher {
     /// For each span index, true if the span's call is already accounted for by another span.
     paired: Vec<bool>,
+    /// The outcomes of searches, by the index of an ancestor and whether the call crosses services.
+    searched: HashMap<(u32, bool), AncestorSearch>,
 }
 
 impl CallMatcher {
     /// Calls `emit` for each call in the trace.
     pub fn for_each_call(&mut self, trace: &[GraphSpan], mut emit: impl FnMut(PairedCall)) {
+        self.searched = HashMap::new();
         self.paired.clear();
         self.paired.resize(trace.len(), false);
         let mut has_named_peers = false;
@@ -152,8 +156,46 @@ impl CallMatcher {
         }
     }
 
+    /// Returns the index of the caller, and whether the caller's span covers exactly the call.
+    fn find_caller(&mut self, trace: &[GraphSpan], callee: &GraphSpan) -> Option<(u32, bool)> {
+        let ParentRef::At(parent) = callee.parent else {
+            return None;
+        };
+        let crosses_services = parent_is_in_other_service(trace, parent, callee);
+        match self.search_ancestors(trace, parent, crosses_services) {
+            AncestorSearch::Found(caller) => Some((caller, true)),
+            AncestorSearch::NotFound => crosses_services.then_some((parent, false)),
+            AncestorSearch::NoCall => None,
+        }
+    }
+
+    fn search_ancestors(&mut self, trace: &[GraphSpan], mut index: u32, crosses_services: bool) -> AncestorSearch {
+        let mut cached = Vec::new();
+        let mut depth = 0;
+        let outcome = loop {
+            match inspect_ancestor(trace, index, crosses_services) {
+                Break(outcome) => break outcome,
+                Continue(parent) => index = parent,
+            }
+            depth += 1;
+            if depth >= UNCACHED_ANCESTORS {
+                let key = (index, crosses_services);
+                if let Some(outcome) = self.searched.get(&key) {
+                    break *outcome;
+                }
+                // This ends the search if the parents form a cycle.
+                self.searched.insert(key, AncestorSearch::NotFound);
+                cached.push(key);
+            }
+        };
+        for key in cached {
+            self.searched.insert(key, outcome);
+        }
+        outcome
+    }
+
     fn pair_with_caller(&mut self, trace: &[GraphSpan], index: u32, callee: &GraphSpan) -> Option<PairedCall> {
-        let (caller, has_client_timing) = find_caller(trace, callee)?;
+        let (caller, has_client_timing) = self.find_caller(trace, callee)?;
         let client = trace.get(caller as usize)?;
         if has_client_timing && let Some(paired) = self.paired.get_mut(caller as usize) {
             *paired = true;
@@ -193,35 +235,28 @@ fn is_callee(trace: &[GraphSpan], node: &GraphSpan) -> bool {
         || matches!(node.parent, ParentRef::At(parent) if parent_is_in_other_service(trace, parent, node))
 }
 
-/// Returns the index of the caller, and whether the caller's span covers exactly the call.
-fn find_caller(trace: &[GraphSpan], callee: &GraphSpan) -> Option<(u32, bool)> {
-    let ParentRef::At(parent_index) = callee.parent else {
-        return None;
+/// The outcome of a search for a caller among the ancestors in one service.
+#[derive(Clone, Copy, Debug)]
+enum AncestorSearch {
+    /// The index of a client or producer span.
+    Found(u32),
+    NotFound,
+    /// The callee is part of another call.
+    NoCall,
+}
+
+/// Inspects one ancestor of a callee. Continues with its parent if it does not decide the search.
+fn inspect_ancestor(trace: &[GraphSpan], index: u32, crosses_services: bool) -> ControlFlow<AncestorSearch, u32> {
+    let Some(node) = trace.get(index as usize) else {
+        return Break(AncestorSearch::NoCall);
     };
-    let parent = trace.get(parent_index as usize)?;
-    let crosses_services = parent.service != callee.service;
-    let mut index = parent_index;
-    for _ in 0..MAX_CALLER_SEARCH_DEPTH {
-        let node = trace.get(index as usize)?;
-        if node.service != parent.service {
-            break;
-        }
-        if node.links > 0 && !crosses_services {
-            // This span received the messages that its descendants process.
-            return None;
-        }
-        if node.is_outgoing() {
-            // A database call is reported separately.
-            return (!node.is_database).then_some((index, true));
-        }
-        if crosses_services && node.is_incoming() {
-            break;
-        }
-        if !crosses_services && is_callee(trace, node) {
-            return None;
-        }
-        let ParentRef::At(ancestor) = node.parent else { break };
-        index = ancestor;
+    match node.parent {
+        // This span received the messages that its descendants process.
+        _ if node.links > 0 && !crosses_services => Break(AncestorSearch::NoCall),
+        // A database call is reported separately.
+        _ if node.is_outgoing() && node.is_database => Break(AncestorSearch::NoCall),
+        _ if node.is_outgoing() => Break(AncestorSearch::Found(index)),
+        ParentRef::At(parent) if !is_callee(trace, node) => Continue(parent),
+        _ => Break(AncestorSearch::NotFound),
     }
-    crosses_services.then_some((parent_index, false))
 }

@@ -75,7 +75,7 @@ fn naive_calls(trace: &[GraphSpan]) -> CallCounts {
             continue;
         };
         let above: Vec<(u32, GraphSpan)> = std::iter::successors(parent(node), |(_, node)| parent(node))
-            .take(64)
+            .take(trace.len())
             .take_while(|(_, above)| above.service == first.service)
             .collect();
         let client = above.iter().position(|(_, above)| is_outgoing(above));
@@ -136,6 +136,24 @@ fn node(service: u32, kind: SpanKind, parent: ParentRef) -> GraphSpan {
         kind,
         service,
         ..GraphSpan::default()
+    }
+}
+
+#[test]
+fn a_caller_is_found_at_any_depth_and_a_cycle_ends_the_search() {
+    const DEPTH: u32 = 200;
+    for top in [
+        node(A, SpanKind::CLIENT, ParentRef::None),
+        node(A, SpanKind::INTERNAL, ParentRef::At(DEPTH)),
+    ] {
+        let mut trace = vec![top];
+        trace.extend((0..DEPTH).map(|parent| node(A, SpanKind::INTERNAL, ParentRef::At(parent))));
+        trace.extend((0..DEPTH).map(|parent| node(B, SpanKind::SERVER, ParentRef::At(parent))));
+        let expected = (0..DEPTH).map(|parent| {
+            let caller = if top.is_outgoing() { 0 } else { parent };
+            ((Some(caller), Some(DEPTH + 1 + parent), ConnectionType::Direct), 1)
+        });
+        assert_eq!(matched_calls(&trace), expected.collect::<CallCounts>());
     }
 }
 
