@@ -245,6 +245,8 @@ async fn searches_and_lists_fail_in_formats_whose_clients_show_no_warning() {
         "jaeger/api/traces?service=shop",
         "zipkin/api/v2/traces",
         "tempo/api/search?q=%7B%7D",
+        "logsql/hits?query=*&start=1h&step=1h",
+        "logsql/facets?query=*",
     ] {
         let reply = get(&router, path).await;
         assert!(

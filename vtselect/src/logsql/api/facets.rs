@@ -12,9 +12,11 @@ use crate::logsql::run::LogsqlEngine;
 use vtselect_logsql::ast::{LogsqlQuery, Pipe, pipes};
 use vtselect_logsql::exec::{ArcStr, ExecError, RowDemand, json};
 use vtselect_runner::http::ResponseWriter;
+use vtselect_runner::query::ResultKind;
 
 pub(super) async fn facets(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
     let mut request = LogsqlArgs::from_request(request).await?.into_query()?;
+    request.result_kind = ResultKind::PlainNumbers;
     let default = pipes::FacetsPipe::default();
     let or_default = |name, default| -> Result<u64, LogsqlApiError> {
         Ok(match request.args.get_u64(name)? {

@@ -14,6 +14,7 @@ use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::{ExecError, RowBlock, RowDemand, json};
 use vtselect_logsql::fields::TIME;
 use vtselect_logsql::value::{format_rfc3339, parse_rfc3339};
+use vtselect_runner::query::ResultKind;
 
 /// Key of the series without fields, which holds either all rows or those of the series beyond the limit.
 const NO_FIELDS: &str = "{}";
@@ -25,6 +26,7 @@ pub(super) async fn hits(State(api): State<Arc<LogsqlApi>>, request: Request) ->
     let args = LogsqlArgs::from_request(request).await?;
     let steps = StepGrid::from_args(&args)?;
     let mut request = args.into_step_aligned_query(steps)?;
+    request.result_kind = ResultKind::PlainNumbers;
     let fields = request.args.get_all("field");
     let max_series = request.args.get_u64("fields_limit")?;
     if request.args.is_enabled("ignore_pipes") {
