@@ -39,3 +39,18 @@ impl CheckpointFile {
         result.map_err(|error| WriteError::Unavailable(format!("{FILE_NAME}: {error}")))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_next_process_reads_the_last_checkpoint() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = CheckpointFile::new(directory.path());
+        assert!(file.load().await.unwrap().is_empty());
+        file.store(Bytes::from_static(b"the first one")).await.unwrap();
+        file.store(Bytes::from_static(b"the last")).await.unwrap();
+        assert_eq!(CheckpointFile::new(directory.path()).load().await.unwrap(), "the last");
+    }
+}

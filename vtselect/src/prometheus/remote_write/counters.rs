@@ -47,6 +47,7 @@ impl CounterCheckpoint {
             Some(mut checkpoint) if checkpoint.matches_rules(evaluator) => {
                 let written = position.map_or(0, |position| position.until.min(previous));
                 checkpoint.catch_up(evaluator, written).await?;
+                checkpoint.find_labels(evaluator, end).await?;
                 return Ok(checkpoint);
             }
             other => other,
@@ -101,6 +102,27 @@ impl CounterCheckpoint {
         for range in split_days(self.until.max(tracked_since(written))..written, evaluator.interval) {
             let end = range.end;
             self.count(evaluator, range, end).await?;
+        }
+        Ok(())
+    }
+
+    /// Reads the labels of the active counters from their spans, newest first. A counter whose spans are gone is not
+    /// written until it increases again.
+    async fn find_labels(&mut self, evaluator: &RuleEvaluator, end: i64) -> Result<(), RemoteWriteError> {
+        let deadline = Instant::now() + RECOUNT_TIME_LIMIT;
+        let day_start = first_interval_start(end, evaluator.interval);
+        for window in self.windows.iter().rev() {
+            // Few counters are active only through late spans of earlier days, so those must not hold up the others.
+            let is_optional = window.range.end <= day_start;
+            if !self.totals.lacks_labels(end) || (is_optional && Instant::now() > deadline) {
+                break;
+            }
+            let long_spans = Some(evaluator.long_spans);
+            match evaluator.counter_values(window.range.clone(), long_spans).await {
+                Ok(values) => _ = self.totals.record_labels(values),
+                Err(error) if is_optional => report_failed_recount(&error),
+                Err(error) => return Err(error),
+            }
         }
         Ok(())
     }

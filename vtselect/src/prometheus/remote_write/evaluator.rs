@@ -139,6 +139,7 @@ impl RuleEvaluator {
             tracing::warn!(rule = %rule.name, "remote write: {warning}");
         }
         for (trace, spans) in caveats.truncated_traces() {
+            counter!("vt_remote_write_errors_total").increment(1);
             tracing::warn!(
                 rule = %rule.name,
                 %trace,

@@ -3,9 +3,10 @@
 
 use super::evaluator::CounterValues;
 use super::message::PromSample;
+use super::windows::hash_series;
 use crate::prometheus::label::SeriesLabels;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const DAY_MILLIS: i64 = 86_400_000;
 
@@ -16,8 +17,11 @@ const IDLE_TIMEOUT_MILLIS: i64 = 900_000;
 pub(super) struct CounterTotals {
     /// The start of the first interval of the counters' day.
     day_start: i64,
-    /// Counters by metric name and labels.
-    counters: BTreeMap<String, BTreeMap<SeriesLabels, CounterTotal>>,
+    /// Counters by the hash of their series.
+    counters: BTreeMap<u64, CounterTotal>,
+    /// The hashes by metric name and labels. Labels are not stored, because an erasure would not reach them.
+    #[serde(skip)]
+    series: BTreeMap<String, BTreeMap<SeriesLabels, u64>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -54,25 +58,43 @@ impl CounterTotals {
         let day_start = first_interval_start(end, interval);
         // A change of the interval can move the start of a day, but only by less than an interval.
         if (day_start - self.day_start).abs() > DAY_MILLIS / 2 {
-            self.counters.clear();
+            *self = Self::default();
         }
         self.day_start = day_start;
-        for (name, increases) in increases {
-            let counters = self.counters.entry(name).or_default();
-            for (labels, increase) in increases {
-                let counter = counters.entry(labels).or_default();
-                if !counter.is_active(end) {
-                    counter.resumed = Some((end, counter.value()));
-                }
-                counter.total += increase;
-                counter.last_active = Some(end);
+        for (hash, increase) in self.record_labels(increases) {
+            let counter = self.counters.entry(hash).or_default();
+            if !counter.is_active(end) {
+                counter.resumed = Some((end, counter.value()));
+            }
+            counter.total += increase;
+            counter.last_active = Some(end);
+        }
+    }
+
+    /// Records the labels of these series, and returns their values by hash.
+    pub(super) fn record_labels(&mut self, values: CounterValues) -> Vec<(u64, f64)> {
+        let mut hashed = Vec::new();
+        for (name, values) in values {
+            let series = self.series.entry(name.clone()).or_default();
+            for (labels, value) in values {
+                let hash = hash_series(&name, &labels);
+                series.insert(labels, hash);
+                hashed.push((hash, value));
             }
         }
+        hashed
+    }
+
+    /// True if a counter that is active at `end` cannot be written, because its labels are unknown.
+    pub(super) fn lacks_labels(&self, end: i64) -> bool {
+        let known: BTreeSet<&u64> = self.series.values().flat_map(BTreeMap::values).collect();
+        let mut active = self.counters.iter().filter(|(_, counter)| counter.is_active(end));
+        active.any(|(hash, _)| !known.contains(hash))
     }
 
     /// Records that the server has not seen the current values.
     pub(super) fn mark_unwritten(&mut self) {
-        for counter in self.counters.values_mut().flat_map(BTreeMap::values_mut) {
+        for counter in self.counters.values_mut() {
             counter.last_active = None;
         }
     }
@@ -81,13 +103,10 @@ impl CounterTotals {
     /// including long spans that had not ended. Prometheus would take a lower value for a reset, and count the whole
     /// day again.
     pub(super) fn set_minimums(&mut self, until: i64, written: CounterValues) {
-        for (name, values) in written {
-            let counters = self.counters.entry(name).or_default();
-            for (labels, value) in values {
-                let counter = counters.entry(labels).or_default();
-                counter.minimum = value;
-                counter.last_active = Some(until);
-            }
+        for (hash, value) in self.record_labels(written) {
+            let counter = self.counters.entry(hash).or_default();
+            counter.minimum = value;
+            counter.last_active = Some(until);
         }
     }
 
@@ -96,12 +115,9 @@ impl CounterTotals {
         if (written.day_start - self.day_start).abs() > DAY_MILLIS / 2 {
             return;
         }
-        for (name, written) in written.counters {
-            let counters = self.counters.entry(name).or_default();
-            for (labels, written) in written {
-                let counter = counters.entry(labels).or_insert(written);
-                counter.total = counter.total.max(written.value());
-            }
+        for (hash, written) in written.counters {
+            let counter = self.counters.entry(hash).or_default();
+            counter.total = counter.total.max(written.value());
         }
     }
 
@@ -111,7 +127,8 @@ impl CounterTotals {
     /// visible. That sample is placed just after the end of the previous interval, which may have a sample of its own.
     pub(super) fn samples(&self, name: &str, (end, interval): (i64, i64)) -> Vec<(SeriesLabels, Vec<PromSample>)> {
         let mut series = Vec::new();
-        let counters = self.counters.get(name).into_iter().flatten();
+        let hashes = self.series.get(name).into_iter().flatten();
+        let counters = hashes.filter_map(|(labels, hash)| Some((labels, self.counters.get(hash)?)));
         for (labels, counter) in counters.filter(|(_, counter)| counter.is_active(end)) {
             let resumed = counter.resumed.filter(|(time, _)| *time == end);
             let before = resumed.map(|(_, value)| PromSample {

@@ -144,7 +144,7 @@ fn hash_values<'v>(name: &'v str, series: &'v SeriesValues) -> impl Iterator<Ite
 }
 
 /// The hash is stored, so it must not depend on the process or the release.
-fn hash_series(name: &str, labels: &SeriesLabels) -> u64 {
+pub(super) fn hash_series(name: &str, labels: &SeriesLabels) -> u64 {
     let mut hasher = Xxh3::new();
     let parts = labels.iter().flat_map(|(label, value)| [&**label, value.as_str()]);
     for part in [name].into_iter().chain(parts) {

@@ -63,6 +63,7 @@ struct FakeStorageNode {
     schemas: Mutex<Vec<u32>>,
     release: Mutex<&'static str>,
     is_addr_verified: bool,
+    checkpoint: Mutex<Bytes>,
 }
 
 impl FakeStorageNode {
@@ -79,6 +80,7 @@ impl FakeStorageNode {
             schemas: Mutex::new(WireSchema::offered()),
             release: Mutex::new("1.2.3"),
             is_addr_verified: true,
+            checkpoint: Mutex::default(),
         })
     }
 
@@ -125,6 +127,15 @@ impl StorageNode for FakeStorageNode {
 
     async fn mark_stale(&self, target: NodeId) -> Result<u64, WriteError> {
         Ok(target.0 + 1)
+    }
+
+    async fn store_checkpoint(&self, checkpoint: Bytes) -> Result<(), WriteError> {
+        *self.checkpoint.lock() = checkpoint;
+        Ok(())
+    }
+
+    async fn load_checkpoint(&self) -> Result<Bytes, WriteError> {
+        Ok(self.checkpoint.lock().clone())
     }
 
     async fn query(&self, _: NodeQuery, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
@@ -303,6 +314,21 @@ fn services_result(count: u64) -> QueryResult {
 async fn collect_results(node: &dyn StorageNode) -> Vec<Result<NodeResponsePart, QueryError>> {
     let results = node.query(test_query(), QueryContext::unlimited()).await.unwrap();
     results.collect().await
+}
+
+#[tokio::test]
+async fn a_checkpoint_may_exceed_a_message_and_needs_the_secret() {
+    let server = TestStorageServer::start(&FakeStorageNode::new(), secret("the secret of this cluster")).await;
+    let node = server.node(secret("the secret of this cluster"));
+    assert!(node.load_checkpoint().await.unwrap().is_empty());
+    let checkpoint = test_write(common_server::rpc::MAX_MESSAGE_BYTES + 1).payload;
+    node.store_checkpoint(checkpoint.clone()).await.unwrap();
+
+    let stranger = server.node(NodeCredentials::default());
+    assert!(stranger.store_checkpoint(Bytes::from_static(b"other")).await.is_err());
+    assert!(stranger.load_checkpoint().await.is_err());
+    let is_intact = node.load_checkpoint().await.unwrap() == checkpoint;
+    assert!(is_intact);
 }
 
 #[tokio::test]

@@ -170,3 +170,23 @@ async fn spans_of_an_outage_count_although_its_intervals_are_skipped() {
     installation.write(START + 3 * DAY + MINUTE, &spans).await;
     assert_eq!(installation.histogram("GET"), [4.0, 4.0, 4.0]);
 }
+
+#[tokio::test]
+async fn the_checkpoint_has_no_labels_and_a_restart_writes_only_those_of_stored_spans() {
+    let minute = |number: i64| START + number * MINUTE;
+    let spans = [span(1, "GET", START, 5), span(2, "ann@example.com", START, 5)];
+    let mut installation = Installation::new();
+    installation.write(minute(1), &spans).await;
+    let directory = installation.directory.path().to_owned();
+    let file = std::fs::File::open(directory.join("checkpoint")).unwrap();
+    let mut checkpoint = Vec::new();
+    std::io::copy(&mut snap::read::FrameDecoder::new(file), &mut checkpoint).unwrap();
+    assert!(!checkpoint.is_empty() && !String::from_utf8_lossy(&checkpoint).contains("ann@"));
+
+    installation.writer = None;
+    installation.write(minute(2), &spans[..1]).await;
+    let request = std::fs::read(directory.join(format!("{:016}-000000.request", minute(2)))).unwrap();
+    let samples = decode_samples(&request);
+    assert_eq!(samples.len(), 3, "{samples:?}");
+    assert!(samples.iter().all(|(series, ..)| series.ends_with("span_name=GET")));
+}
