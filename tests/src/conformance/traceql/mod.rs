@@ -60,7 +60,7 @@ fn run_parse_case(line: &str) -> CaseOutcome {
         ("unsupported", _) => CaseOutcome::Passed,
         // The case does not say whether the query is semantically valid.
         ("parses", Err(error)) if error.kind == TraceQlErrorKind::Semantic => CaseOutcome::Passed,
-        (_, Err(error)) if error.to_string().contains("hexadecimal digits") => {
+        (_, Err(error)) if error.to_string().contains("got \"aasdf4ergf\"") => {
             CaseOutcome::Skipped(format!("an id that no span can have is rejected: {error}"))
         }
         (_, Err(error)) => CaseOutcome::Failed(error.to_string()),
