@@ -27,8 +27,9 @@ fn open_tail(target: &LogsqlTarget, params: &str) -> impl Iterator<Item = Value>
     lines.map(|line| serde_json::from_str(&line.unwrap()).unwrap())
 }
 
-/// Returns the sorted names of the rows up to the end of a round that began after this call, and its position.
-fn read_names(lines: &mut impl Iterator<Item = Value>) -> (Vec<String>, u64) {
+/// Reads at least `count` rows, up to the end of a round that began after this call. Returns their sorted names, and the
+/// position.
+fn read_names(lines: &mut impl Iterator<Item = Value>, count: usize) -> (Vec<String>, u64) {
     let now = UnixNanos::now().0;
     let mut names = Vec::new();
     loop {
@@ -39,7 +40,8 @@ fn read_names(lines: &mut impl Iterator<Item = Value>) -> (Vec<String>, u64) {
         };
         assert!(marker["gap"].is_null() && marker["warning"].is_null(), "{marker}");
         let position = marker["position"].as_str().unwrap().parse().unwrap();
-        if position > now {
+        assert!(position < now + 60 * SECOND, "only {names:?} arrived");
+        if position > now && names.len() >= count {
             names.sort();
             return (names, position);
         }
@@ -56,9 +58,9 @@ fn each_arriving_span_is_sent_once(target: &LogsqlTarget) {
     write(target, 3, "other", late, SECOND);
     write(target, 4, "slow", now - 2 * HOUR, 2 * HOUR);
     write(target, 5, "new", now, 0);
-    assert_eq!(read_names(&mut lines).0, ["late", "late", "new", "slow"]);
+    assert_eq!(read_names(&mut lines, 4).0, ["late", "late", "new", "slow"]);
     target.flush();
-    let (names, position) = read_names(&mut lines);
+    let (names, position) = read_names(&mut lines, 0);
     assert!(names.is_empty(), "{names:?}");
     drop(lines);
 
@@ -66,12 +68,12 @@ fn each_arriving_span_is_sent_once(target: &LogsqlTarget) {
     write(target, 6, "missed", late, SECOND);
     target.flush();
     let mut lines = open_tail(target, &format!("query=name:missed&resume_from={position}"));
-    assert_eq!(read_names(&mut lines).0, ["missed"]);
+    assert_eq!(read_names(&mut lines, 1).0, ["missed"]);
 
     // The stored spans with the same start are not new.
     let mut lines = open_tail(target, &format!("{query}&start_offset=0s"));
     write(target, 7, "last", late, SECOND);
-    assert_eq!(read_names(&mut lines).0, ["last"]);
+    assert_eq!(read_names(&mut lines, 1).0, ["last"]);
 
     // The stores were not running then.
     let mut lines = open_tail(target, &format!("query=name:none&resume_from={}", now - HOUR));
