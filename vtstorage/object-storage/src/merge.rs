@@ -17,6 +17,9 @@ use vtstorage_format::batch::SpanReader;
 use vtstorage_format::block::BlockHeader;
 use vtstorage_format::block::header::ColumnField;
 
+/// About how many hashes [`visit_copy_hashes`] gives for a span.
+const COVERED_HASHES_PER_SPAN: u64 = 24;
+
 /// The spans of a run that take part in a comparison.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ComparedSpans {
@@ -69,7 +72,7 @@ impl BucketStore {
     }
 
     /// Returns a run without the spans that `others` also have, or `None` if no span is left. Reads all overlapping
-    /// runs in full, and needs 9 bytes of memory per span of `run`.
+    /// runs in full, and needs 9 bytes of memory per span of `run`, or less if `others` are much smaller.
     ///
     /// # Errors
     /// Fails if a run cannot be read, or the new one cannot be written.
@@ -147,7 +150,12 @@ impl BucketStore {
     ) -> Result<Option<RunDescriptor>, BucketError> {
         let manifest = self.client.get_manifest(run).await?;
         let overlapping = self.manifests_with_slots(others, &manifest.slots).await?;
+        let other_spans: u64 = others.iter().map(|other| other.spans).sum();
+        let has_few_others = other_spans.saturating_mul(COVERED_HASHES_PER_SPAN) < run.spans;
         let compare = move |worker: &BucketWorker| {
+            if has_few_others {
+                return shared_with_few(worker, &manifest, &overlapping, compared);
+            }
             let mut hashes = Vec::new();
             for object in &manifest.objects {
                 worker.read_back(manifest.day, object, |batch| hashes.extend(identity_hashes(batch)))?;
@@ -197,6 +205,34 @@ fn shared_spans(
     let mut flags = is_shared.into_iter();
     hashes.retain(|_| flags.next().unwrap_or(false));
     Ok((hashes, all_shared))
+}
+
+/// Like [`shared_spans`] for the spans of `run`, but holds the hashes of `others` in memory instead.
+fn shared_with_few(
+    worker: &BucketWorker,
+    run: &RunManifest,
+    others: &[RunManifest],
+    compared: ComparedSpans,
+) -> Result<(Vec<u64>, bool), BucketError> {
+    let mut covered = Vec::new();
+    for other in others {
+        for_each_covered_hash(worker, other, compared, |hash| covered.push(hash))?;
+    }
+    covered.sort_unstable();
+    let mut shared = BTreeSet::new();
+    let mut all_shared = true;
+    for object in &run.objects {
+        worker.read_back(run.day, object, |batch| {
+            for hash in identity_hashes(batch) {
+                if covered.binary_search(&hash).is_ok() {
+                    shared.insert(hash);
+                } else {
+                    all_shared = false;
+                }
+            }
+        })?;
+    }
+    Ok((shared.into_iter().collect(), all_shared))
 }
 
 /// Visits the identity hashes of the spans of a run, and those of their lossy copies.
