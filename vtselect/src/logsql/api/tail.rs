@@ -37,6 +37,8 @@ use vtselect_logsql::value::{LogsqlTimeRange, SECOND, parse_rfc3339};
 
 /// A round also reads this much of the time before the previous one. It exceeds the duration of a write.
 const OVERLAP: i64 = 10 * SECOND;
+/// Stores soon forget what has arrived, so a longer `refresh_interval` would cause gaps.
+const MAX_REFRESH_INTERVAL: i64 = 5 * SECOND;
 /// On nodes that do not report arrivals, extra reads find the spans that ended within this time.
 const END_LOOKBACK: i64 = 60 * SECOND;
 /// Those reads, and subqueries, see the spans that started within this time.
@@ -60,7 +62,8 @@ pub(super) async fn tail(State(api): State<Arc<LogsqlApi>>, request: Request) ->
             "live tailing needs the field {TIME}, which [{pipe}] drops"
         )));
     }
-    let refresh = request.args.get_duration("refresh_interval", "1s")?.max(SECOND / 1_000);
+    let refresh = request.args.get_duration("refresh_interval", "1s")?;
+    let refresh = refresh.clamp(SECOND / 1_000, MAX_REFRESH_INTERVAL);
     let history = request.args.get_duration("start_offset", "5s")?;
     let delay = request.args.get_duration("offset", "1s")?;
     let resume_from = i64::try_from(request.args.get_u64("resume_from")?).unwrap_or(i64::MAX);

@@ -8,6 +8,7 @@ use common_model::span::StatusCode;
 use common_model::span::dedup::deduplicate;
 use common_model::time::UnixNanos;
 use common_model::value::Attribute;
+use common_plan::contract::{ArrivalWindow, PlanHints};
 use common_plan::query::graph::CallFunction;
 use common_plan::query::{DifferencesQuery, Predicate};
 use proptest::prelude::*;
@@ -136,5 +137,21 @@ async fn nothing_is_searched_once_verification_has_merged_the_records() {
     fixture.cluster.state.lock().verification.merged_from = None;
     fixture.fill(EPOCHS);
     assert_exact(&fixture, &counts()).await;
+    assert_eq!(fixture.cluster.query_count(1), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_live_tail_does_not_search_for_repeated_spans() {
+    let mut fixture = FanoutFixture::new(cluster(&[1], true));
+    fixture.fill(EPOCHS);
+    let since = std::time::Instant::now();
+    let context = QueryContext::new(Duration::from_secs(60), 64 << 20).with_hints(PlanHints {
+        arrivals: Some(ArrivalWindow {
+            since,
+            required_since: since,
+        }),
+        ..PlanHints::default()
+    });
+    collect(&fixture.source, rows(), context).await.unwrap();
     assert_eq!(fixture.cluster.query_count(1), 1);
 }

@@ -38,8 +38,9 @@ pub(in crate::query::cluster) async fn execute(
     plan: QueryPlan,
     extent: Extent,
 ) -> Result<(), QueryError> {
-    // An erasure must find every record.
-    if fanout.output.context.is_for_erasure() || !depends_on_repeats(&plan) {
+    // An erasure must find every record. A live tail recognizes repeated spans itself, and also reads outside its range.
+    let options = fanout.output.context.options();
+    if options.for_erasure || options.hints.arrivals.is_some() || !depends_on_repeats(&plan) {
         return run_on_nodes(fanout, plan, extent).await;
     }
     let mut pending = vec![extent];
