@@ -28,6 +28,8 @@ const QUANTILE_FIELDS: [&str; 5] = ["quantile(0.9, duration)", "p50", "p95", "cl
 
 /// The folders of the releases whose rollups the current build replaces.
 const RELEASES_WITH_OBSOLETE_ROLLUPS: [&str; 4] = ["5fe604ee", "ba235f1a", "efdfd6df", "b8b66cee"];
+/// Those among them whose rollups of spans stay in use.
+const RELEASES_WITH_CURRENT_SPAN_ROLLUPS: [&str; 1] = ["b8b66cee"];
 
 fn fixture_name(topology: Topology) -> String {
     format!("{}-rollups", topology.name())
@@ -44,13 +46,13 @@ fn queries() -> [(String, u64); 2] {
 }
 
 /// Waits until the queries take all their rows from rollups. A cluster scans some slots until all nodes are in sync.
-fn wait_until_rollups_are_used(deployment: &Deployment) {
+fn wait_until_rollups_are_used(deployment: &Deployment, queries: &[(String, u64)]) {
     for tenant in [0, 1] {
-        for (path, rows) in queries() {
+        for (path, rows) in queries {
             eventually(|| {
                 let report = &try_query(deployment, tenant, &format!("{path}&explain=1"))?[0];
                 ensure(
-                    report["rows_from_rollups"] == rows,
+                    report["rows_from_rollups"] == *rows,
                     format!("{path}: expected {rows} rows from rollups: {report}"),
                 )
             });
@@ -96,17 +98,25 @@ fn check_rollups(release: &Path, topology: Topology) {
         check_rollups_are_rebuilt(&mut deployment, release, &name);
     } else {
         // The partitions are too small to get new rollups, so these are the release's.
-        wait_until_rollups_are_used(&deployment);
+        wait_until_rollups_are_used(&deployment, &queries());
         let released: Vec<RecordedResponse> = read_record(release, &name);
         compare(&deployment, &released).unwrap_or_else(|error| panic!("{error}"));
     }
 }
 
 fn check_rollups_are_rebuilt(deployment: &mut Deployment, release: &Path, name: &str) {
-    for node in deployment.storage() {
-        // The gauge appears after the first maintenance round. The partitions are too small to get new rollups.
-        let bytes = eventually(|| node.metric("vt_rollup_bytes").ok_or_else(|| node.log()));
-        assert_eq!(bytes, 0.0, "{}", node.log());
+    let mut with_span_rollups = RELEASES_WITH_CURRENT_SPAN_ROLLUPS.iter();
+    if with_span_rollups.any(|folder| release.ends_with(folder)) {
+        let [spans, (calls, _)] = queries();
+        wait_until_rollups_are_used(deployment, &[spans]);
+        let report = &eventually(|| try_query(deployment, 0, &format!("{calls}&explain=1")))[0];
+        assert_eq!(report["rows_from_rollups"].as_u64().unwrap_or(0), 0, "{report}");
+    } else {
+        for node in deployment.storage() {
+            // The gauge appears after the first maintenance round. The partitions are too small to get new rollups.
+            let bytes = eventually(|| node.metric("vt_rollup_bytes").ok_or_else(|| node.log()));
+            assert_eq!(bytes, 0.0, "{}", node.log());
+        }
     }
     let released: Vec<RecordedResponse> = read_record(release, name);
     let mut scanned: Vec<RecordedResponse> = read_record(release, name);
@@ -115,7 +125,7 @@ fn check_rollups_are_rebuilt(deployment: &mut Deployment, release: &Path, name: 
     }
     compare(deployment, &scanned).unwrap_or_else(|error| panic!("{error}"));
     deployment.restart_with_flags(&["--rollups.minSpans=1", "--rollups.delay=0"].map(str::to_owned));
-    wait_until_rollups_are_used(deployment);
+    wait_until_rollups_are_used(deployment, &queries());
     compare(deployment, &scanned).unwrap_or_else(|error| panic!("{error}"));
     for RecordedResponse { tenant, path, lines } in released {
         let found = eventually(|| try_query(deployment, tenant, &path));
@@ -188,7 +198,7 @@ fn record_release_rollups() {
         deployment.storage().iter().for_each(flush);
         move_to_bucket(&mut deployment, today, &[FULL_IN_BUCKET]);
         deployment.restart_with_flags(&["--rollups.minSpans=1", "--rollups.delay=1s"].map(str::to_owned));
-        wait_until_rollups_are_used(&deployment);
+        wait_until_rollups_are_used(&deployment, &queries());
         let responses = record_responses(deployment.select(), &queries().map(|(path, _)| path));
         // Killed nodes would repair each other on another machine, which can invalidate rollups.
         deployment.stop_storage();

@@ -33,7 +33,7 @@ pub use builder::RollupBuilder;
 pub use cells::{Cells, Measure};
 pub use correction::{OwnedSeriesKey, RollupCorrection, RollupRow};
 pub use merge::{MergeLimits, merge_rollups};
-pub use section::{ByteList, Section, SectionReader, TRAILER_BYTES, encode_header, header_section};
+pub use section::{ByteList, Section, SectionReader, TRAILER_BYTES, encode_header, has_current_format, header_section};
 pub use series::SeriesKey;
 pub use writer::write_empty;
 

@@ -1,16 +1,13 @@
 //! The layout of a rollup file: sections, each followed by its checksum, and then a trailer that locates the header.
 //! A query reads only the sections that it needs.
 
-use super::{RollupHeader, buckets};
+use super::{RollupHeader, RollupKind, buckets};
 use crate::codec::{compress_page, decompress_page};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::marker::PhantomData;
 use vtstorage_disk::error::StorageError;
 use xxhash_rust::xxh3::xxh3_64;
-
-/// Increase this with any change to the types in a file, or to the meaning of a series key.
-const FORMAT_VERSION: u64 = 11;
 
 /// The trailer consists of the format id and the offset of the header.
 pub const TRAILER_BYTES: usize = 16;
@@ -40,8 +37,19 @@ impl SectionReader for Vec<u8> {
     }
 }
 
-fn format_id() -> u64 {
-    buckets::fingerprint().wrapping_add(FORMAT_VERSION)
+fn format_id(kind: RollupKind) -> [u8; 8] {
+    // Any change to the types in a file, or to the meaning of a series key, needs an unused version for the kinds that
+    // it affects.
+    let version = match kind {
+        RollupKind::Spans => 10,
+        RollupKind::Calls | RollupKind::Errors => 11,
+    };
+    buckets::fingerprint().wrapping_add(version).to_le_bytes()
+}
+
+/// True if the file with this trailer has the current format of its kind.
+pub fn has_current_format(trailer: [u8; TRAILER_BYTES], kind: RollupKind) -> bool {
+    trailer.starts_with(&format_id(kind))
 }
 
 /// The position of an encoded `T` in a file.
@@ -141,18 +149,19 @@ pub(super) fn append_header(header: &RollupHeader, file: &mut Vec<u8>) -> Result
 pub fn encode_header(header: &RollupHeader, offset: u64) -> Result<Vec<u8>, StorageError> {
     let mut bytes = Vec::new();
     Section::append(header, &mut bytes)?;
-    bytes.extend_from_slice(&format_id().to_le_bytes());
+    bytes.extend_from_slice(&format_id(header.scope.kind));
     bytes.extend_from_slice(&offset.to_le_bytes());
     Ok(bytes)
 }
 
 /// Locates the header, given the trailer of a file and its offset. Returns `None` if the file is incomplete or has
-/// another format.
+/// the format of no kind.
 pub fn header_section(trailer: [u8; TRAILER_BYTES], trailer_offset: u64) -> Option<Section<RollupHeader>> {
-    let (id, offset) = trailer.split_first_chunk::<8>()?;
+    let (_, offset) = trailer.split_first_chunk::<8>()?;
     let offset = u64::from_le_bytes(offset.try_into().ok()?);
     let length = u32::try_from(trailer_offset.checked_sub(offset)?).ok()?;
-    (u64::from_le_bytes(*id) == format_id()).then_some(Section {
+    let is_known = (RollupKind::ALL.into_iter()).any(|kind| has_current_format(trailer, kind));
+    is_known.then_some(Section {
         offset,
         length,
         contents: PhantomData,

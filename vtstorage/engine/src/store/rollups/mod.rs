@@ -36,7 +36,7 @@ use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, BlockLocation};
 use vtstorage_format::rollup::{
     BlockKey, RollupContents, RollupHeader, RollupKind, RollupScope, Section, SectionReader, TRAILER_BYTES,
-    header_section,
+    has_current_format, header_section,
 };
 
 const DIRECTORY: &str = "rollups";
@@ -414,7 +414,7 @@ fn load(path: &Path) -> Option<Rollup> {
     file.file.read_exact_at(&mut trailer, trailer_offset).ok()?;
     let section = header_section(trailer, trailer_offset)?;
     let RollupHeader { scope, contents } = file.read(section).ok()?;
-    Some(Rollup {
+    has_current_format(trailer, scope.kind).then_some(Rollup {
         scope,
         contents,
         number,
