@@ -18,6 +18,10 @@ use std::time::Duration;
 /// which matters if a few late spans arrive for many old days.
 const MAX_SPARSE_DAY_SPANS: Threshold<u64> = Threshold::new(1 << 14, 32);
 
+/// Listing the traces without a root reads each block once. A day with more spans than this is too large to be listed
+/// only because a clock may be behind.
+const MAX_SPANS_FOR_WRONG_CLOCKS: u64 = 1 << 22;
+
 /// Returns a scope for each part.
 pub(super) fn scopes(split: &SplitParts) -> Vec<ListingScope> {
     let relevant = relevant_starts(split);
@@ -33,17 +37,18 @@ pub(super) fn scopes(split: &SplitParts) -> Vec<ListingScope> {
             let first = unlisted.start.saturating_add(split.max_trace_duration);
             rootless = rootless.union(&TimeRange::new(first, UnixNanos(u64::MAX)).into());
         }
-        // A client span in the range is answered by a child that starts at any later time.
-        let may_have_clients = split.times_of_others(part, SplitPart::starts).overlaps(split.range);
-        let child_delay = if may_have_clients {
-            Duration::MAX
-        } else {
-            Duration::ZERO
-        };
+        let mut needed = relevant.clone();
+        // A client span in the range is also answered by a child whose clock is behind.
+        if split.times_of_others(part, SplitPart::starts).overlaps(split.range) {
+            let days = part.inventory.days.values();
+            let small = days.filter(|day| day.spans <= MAX_SPANS_FOR_WRONG_CLOCKS);
+            let small: TimeRanges = small.map(|day| day.starts).collect();
+            needed = needed.union(&small.intersection(&split.with_trace_margin(&split.range.into())));
+        }
         ListingScope {
             matching: fully_listed_starts(split, part),
             filter: SpanFilter::All,
-            rootless: rootless.intersection(&relevant.widened(Duration::ZERO, child_delay)),
+            rootless: rootless.intersection(&needed),
         }
     };
     split.parts.iter().map(scope).collect()
