@@ -7,7 +7,9 @@ use super::group_filters::GroupFilterProbe;
 use super::hidden::HiddenRowFilter;
 use super::summaries::DistantSearch;
 use super::weights;
-use crate::store::{ArrivalKey, BlockAdjacency, HeadBatch, HeadReaderGuard, RollupStore, StoreView, UsageMeter};
+use crate::store::{
+    ArrivalIndex, ArrivalKey, BlockAdjacency, HeadBatch, HeadReaderGuard, RollupStore, StoreView, UsageMeter,
+};
 use common_cluster::{Extent, SlotSet};
 use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
@@ -98,6 +100,10 @@ pub(super) struct LeafQuery {
     /// The distance of the [horizon](common_plan::query::traces::TraceHorizon) from the time range. `None` searches all
     /// partitions for every trace.
     pub(super) max_trace_duration: Option<Duration>,
+    /// Tells which blocks can hold spans that have arrived since some time. `None` if that is unknown.
+    pub(super) arrivals: Option<ArrivalIndex>,
+    /// False if the result is stored, as that of a rollup's build is.
+    pub(super) is_for_client: bool,
     pub(super) distant_search: DistantSearch,
     /// The spans that started before the time range and arrived in the window of a live tail, sorted.
     pub(super) late_spans: Vec<ArrivalKey>,
@@ -183,6 +189,8 @@ impl LeafQuery {
             meter: None,
             rollups: None,
             max_trace_duration: None,
+            arrivals: None,
+            is_for_client: false,
             distant_search: DistantSearch::default(),
             late_spans: Vec::new(),
             extent: None,
@@ -214,6 +222,8 @@ impl LeafQuery {
         Ok(Self {
             adjacency: self.adjacency.clone(),
             max_trace_duration: self.max_trace_duration,
+            arrivals: self.arrivals.clone(),
+            is_for_client: self.is_for_client,
             extent: self.extent.clone(),
             corruption_policy: self.corruption_policy.clone(),
             ..Self::new(plan, context, self.view.clone(), self.index.clone(), self.pool.clone())?

@@ -136,6 +136,8 @@ fn build_query(
     let adjacency = index.adjacency();
     let mut query = LeafQuery::new(plan, context, view, index, engine.query_pool().clone())?;
     query.max_trace_duration = max_trace_duration;
+    query.arrivals = Some(engine.arrival_index());
+    query.is_for_client = true;
     query.meter = Some(engine.usage_meter());
     query.rollups = rollups;
     query.late_spans = late_spans(engine, &query.plan, &query.context);

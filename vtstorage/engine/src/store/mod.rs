@@ -83,6 +83,7 @@ pub mod testing;
 mod tests;
 
 pub use blocks::BlockFinder;
+pub(crate) use control::arrivals::ArrivalIndex;
 pub use control::background;
 pub use control::pending_events::PendingEventEntry;
 pub use control::query_cpu::{CpuAccount, FilterValueHashes};

@@ -6,7 +6,8 @@
 //! [`FragmentSearch`] decides how far the graph has to search. A child can start at any time after its parent, so it
 //! searches the later partitions. Looking up every trace in the earlier ones too would make the cost of a query of recent
 //! data grow with the retention. So before the *horizon*, which `--storage.maxTraceDuration` sets, it looks up only the
-//! traces that have no recent root.
+//! traces that have no recent root. The others can have spans there if a clock is behind. But no span arrives before its
+//! root has started, so only the blocks that were written since then are searched for these.
 
 mod numbered_traces;
 mod prefixes;
@@ -35,6 +36,7 @@ use std::time::Duration;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, BlockRows, StoredBlock};
 use vtstorage_format::rows::{RowSet, RowSource as _};
+use window::search_new_blocks;
 
 /// Describes this work in memory limit errors.
 const MEMORY_PURPOSE: &str = "finding the spans of traces";
@@ -72,6 +74,21 @@ pub(super) fn child_distance(query: &LeafQuery) -> Duration {
 /// Returns the time range in which most other spans of the traces in `starts` are.
 pub(super) fn with_margin(starts: TimeRange) -> TimeRange {
     starts.widened(CHILD_SEARCH_MARGIN)
+}
+
+/// True if the horizon for the traces of a source is close to their starts. The heads and the newest blocks have no known
+/// neighbors yet, so each query of recent data would otherwise look up all their traces in two partitions.
+fn has_close_horizon(query: &LeafQuery, source: Option<&StoredBlock>) -> bool {
+    let has_no_neighbors = source.is_none_or(|block| query.adjacency.neighborhood(block, block.day).is_none());
+    has_no_neighbors && query.is_for_client && query.max_trace_duration.is_some()
+}
+
+/// Returns the parts of `ranges` that are within `bounds`.
+fn clipped(ranges: &[TimeRange], bounds: TimeRange) -> impl Iterator<Item = TimeRange> {
+    let overlapping = ranges
+        .iter()
+        .filter(move |range| range.overlaps(bounds.start, bounds.end));
+    overlapping.map(move |range| TimeRange::new(range.start.max(bounds.start), range.end.min(bounds.end)))
 }
 
 /// Returns the number of traces that one search may have.
@@ -150,6 +167,14 @@ struct BlockMatches {
     roots: Vec<(u32, UnixNanos)>,
 }
 
+/// The traces of a search that have the same horizon.
+struct TraceGroup {
+    numbers: Vec<u32>,
+    /// The start times of most of their spans.
+    near: TimeRange,
+    horizon: UnixNanos,
+}
+
 /// The fragments of some traces in the query's extent, as far as they have been found.
 pub(super) struct FragmentSearch {
     query: Arc<LeafQuery>,
@@ -216,40 +241,68 @@ impl FragmentSearch {
         is_selected: impl Fn(&StoredBlock) -> bool,
     ) -> Result<Self, StorageError> {
         let mut search = Self::new(query, wanted.iter().map(|wanted| wanted.all.clone()).collect())?;
-        let Some(starts) = wanted.iter().map(|wanted| wanted.starts).reduce(TimeRange::hull) else {
-            return Ok(search);
-        };
-        let near = with_margin(starts);
-        let horizon = TraceWindow::around(query, starts).starts().start.min(near.start);
-
-        let mut found = FoundBlocks::new();
-        for range in ranges.iter().filter(|range| range.end >= horizon) {
-            let range = TimeRange::new(range.start.max(horizon), range.end);
-            found.extend(TraceWindow::new(range).search(query, range, &search.traces)?);
-        }
-        let mut blocks = search.blocks_to_read(found, near);
-        blocks.retain(|block| is_selected(block));
-        blocks.extend(wanted.iter().filter_map(|wanted| wanted.all.origin.clone()));
-        search.read_blocks(blocks)?;
-
-        let recent = TimeRange::new(near.start, UnixNanos::MAX);
+        search.read_blocks(wanted.iter().filter_map(|wanted| wanted.all.origin.clone()).collect())?;
         let early = wanted.iter().flat_map(|wanted| &wanted.early);
         let early: HashSet<u64> = early.map(TraceId::hash).collect();
-        let mut unresolved = Vec::from_iter(0..search.traces.len());
-        unresolved.retain(|trace| !search.has_root_in(*trace, recent) || early.contains(&search.traces.hash(*trace)));
-        let hashes = Vec::from_iter(unresolved.iter().map(|trace| search.traces.hash(*trace)));
-        query.check_unread(|unread| !hashes.is_empty() && unread.has_any_trace(&hashes))?;
-
-        let earlier = ranges.iter().copied().filter(|range| range.start < horizon);
-        let Some(earlier) = earlier.reduce(TimeRange::hull) else {
-            return Ok(search);
-        };
-        let earlier = TimeRange::new(earlier.start, earlier.end.min(horizon));
-        let found = look_up_blocks(query, earlier, &search.traces, unresolved)?;
-        let mut blocks = search.blocks_to_read(found, near);
-        blocks.retain(|block| is_selected(block));
-        search.read_blocks(blocks)?;
+        let origins = wanted.iter().map(|wanted| wanted.all.origin.as_deref());
+        let are_close = Vec::from_iter(origins.map(|origin| has_close_horizon(query, origin)));
+        for is_close in [false, true] {
+            let sources = wanted.iter().zip(&are_close).filter(|(_, close)| **close == is_close);
+            let Some(starts) = sources.map(|(wanted, _)| wanted.starts).reduce(TimeRange::hull) else {
+                continue;
+            };
+            let mut numbers = Vec::from_iter(0..search.traces.len());
+            numbers.retain(|trace| are_close.get(search.traces.origin_index(*trace)) == Some(&is_close));
+            let near = with_margin(starts);
+            let horizon = if is_close {
+                near.start
+            } else {
+                TraceWindow::around(query, starts).starts().start.min(near.start)
+            };
+            search.search_group(TraceGroup { numbers, near, horizon }, ranges, &early, &is_selected)?;
+        }
         Ok(search)
+    }
+
+    /// `early` has the hashes of the traces that are looked up before the horizon in any case.
+    fn search_group(
+        &mut self,
+        TraceGroup { numbers, near, horizon }: TraceGroup,
+        ranges: &[TimeRange],
+        early: &HashSet<u64>,
+        is_selected: &impl Fn(&StoredBlock) -> bool,
+    ) -> Result<(), StorageError> {
+        let (query, traces) = (&self.query.clone(), &self.traces.clone());
+        let before_horizon = |first: UnixNanos| {
+            let earlier = clipped(ranges, TimeRange::new(first, horizon));
+            earlier.filter(|range| range.start < horizon).reduce(TimeRange::hull)
+        };
+
+        let mut found = FoundBlocks::new();
+        if let Some(arrivals) = &query.arrivals
+            && let Some(earlier) = before_horizon(horizon.saturating_sub(child_distance(query)))
+        {
+            let first_block = arrivals.first_block_by_sender_clock(near.start);
+            found = search_new_blocks(query, earlier, first_block, traces, &numbers)?;
+        }
+        for range in clipped(ranges, TimeRange::new(horizon, UnixNanos::MAX)) {
+            found.extend(TraceWindow::new(range).search_some(query, range, traces, &numbers)?);
+        }
+        let mut blocks = self.blocks_to_read(found, near);
+        blocks.retain(|block| is_selected(block));
+        self.read_blocks(blocks)?;
+
+        let recent = TimeRange::new(near.start, UnixNanos::MAX);
+        let mut unresolved = numbers;
+        unresolved.retain(|trace| !self.has_root_in(*trace, recent) || early.contains(&traces.hash(*trace)));
+        let hashes = Vec::from_iter(unresolved.iter().map(|trace| traces.hash(*trace)));
+        query.check_unread(|unread| !hashes.is_empty() && unread.has_any_trace(&hashes))?;
+        let Some(earlier) = before_horizon(UnixNanos(0)) else {
+            return Ok(());
+        };
+        let mut blocks = self.blocks_to_read(look_up_blocks(query, earlier, traces, unresolved)?, near);
+        blocks.retain(|block| is_selected(block));
+        self.read_blocks(blocks)
     }
 
     /// Finds all fragments of a few traces. Of an [endless](MAX_BLOCKS_PER_TRACE) one, it finds those in `near`.

@@ -29,7 +29,7 @@ pub(in crate::leaf) struct NumberedTraces {
     bucket_starts: Vec<u32>,
     shift: u32,
     /// For each trace, an index into `origins`.
-    pub(super) origin_indexes: Vec<u32>,
+    origin_indexes: Vec<u32>,
     pub(super) origins: Vec<Option<Arc<StoredBlock>>>,
 }
 
@@ -79,6 +79,12 @@ impl NumberedTraces {
 
     pub(in crate::leaf) fn hash(&self, trace: u32) -> u64 {
         self.hashes.get(trace as usize).copied().debug_unwrap_or_default()
+    }
+
+    /// Returns the position of a trace's origin in [`Self::origins`].
+    pub(super) fn origin_index(&self, trace: u32) -> usize {
+        let index = self.origin_indexes.get(trace as usize);
+        index.copied().debug_unwrap_or_default() as usize
     }
 
     pub(super) fn prefix(hash: u64) -> u32 {

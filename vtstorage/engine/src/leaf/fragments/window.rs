@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::{BlockId, StoredBlock};
+use vtstorage_format::block::{BlockId, BlockLocation, StoredBlock};
 
 /// Number of traces that one thread looks up in the index at a time.
 const TRACES_PER_LOOKUP: Threshold = Threshold::new(1 << 12, 16);
@@ -67,6 +67,7 @@ impl PartitionScan {
         partition: &PartitionView,
         starts: TimeRange,
         traces: &NumberedTraces,
+        numbers: &[u32],
     ) -> Option<Self> {
         let origins = traces.origins.iter().map(Option::as_ref);
         let neighborhoods: Vec<_> = origins
@@ -79,14 +80,13 @@ impl PartitionScan {
         let neighbors = neighbors.into_iter().filter_map(|id| partition.block(id));
         let blocks = neighbors.chain(query.adjacency.unjoined(partition));
         let blocks = blocks.filter(|block| query.has_tenant_rows(block) && TraceWindow(starts).overlaps(block));
-        let needs_lookup = |(trace, origin): &(u32, &u32)| {
-            let near = neighborhoods.get(**origin as usize).and_then(Option::as_ref);
+        let needs_lookup = |trace: &u32| {
+            let near = neighborhoods.get(traces.origin_index(*trace)).and_then(Option::as_ref);
             near.is_none_or(|near| near.is_scattered(traces.hash(*trace)))
         };
-        let lookups = (0..).zip(&traces.origin_indexes).filter(needs_lookup);
         Some(Self {
             blocks: blocks.cloned().collect(),
-            lookups: lookups.map(|(trace, _)| trace).collect(),
+            lookups: numbers.iter().copied().filter(needs_lookup).collect(),
         })
     }
 }
@@ -134,11 +134,22 @@ impl TraceWindow {
         starts: TimeRange,
         traces: &Arc<NumberedTraces>,
     ) -> Result<FoundBlocks, StorageError> {
+        self.search_some(query, starts, traces, &Vec::from_iter(0..traces.len()))
+    }
+
+    /// Like [`Self::search`], for the traces with these ascending `numbers`.
+    pub(super) fn search_some(
+        self,
+        query: &Arc<LeafQuery>,
+        starts: TimeRange,
+        traces: &Arc<NumberedTraces>,
+        numbers: &[u32],
+    ) -> Result<FoundBlocks, StorageError> {
         let mut scans = Vec::new();
         for partition in query.view.partitions_within(starts) {
             let day = partition.day;
             let starts = TimeRange::new(starts.start.max(day.start()), starts.end.min(day.end()));
-            scans.push((starts, self.cheapest_scan(query, partition, starts, traces)));
+            scans.push((starts, self.cheapest_scan(query, partition, starts, traces, numbers)));
         }
         let mut found = FoundBlocks::new();
         // Consecutive partitions are looked up together, because their indexes may have to be downloaded.
@@ -147,7 +158,7 @@ impl TraceWindow {
             let starts = run.iter().map(|(starts, _)| *starts).fold(*first, TimeRange::hull);
             let lookups = match scan {
                 Some(scan) => scan.lookups.clone(),
-                None => (0..traces.len()).collect(),
+                None => numbers.to_vec(),
             };
             found.append(&mut look_up_blocks(query, starts, traces, lookups)?);
             for block in scan.iter().flat_map(|scan| &scan.blocks).cloned() {
@@ -164,8 +175,9 @@ impl TraceWindow {
         partition: &PartitionView,
         starts: TimeRange,
         traces: &NumberedTraces,
+        numbers: &[u32],
     ) -> Option<PartitionScan> {
-        let lookups = traces.ids.len();
+        let lookups = numbers.len();
         let lookups_per_block = query.index.lookups_per_block_scan_on(partition.day).max(1);
         let affordable_blocks = lookups / lookups_per_block;
         let blocks = partition.blocks.newest_first(query.tenant(), starts);
@@ -174,12 +186,44 @@ impl TraceWindow {
             lookups: Vec::new(),
         };
         let full_scan = Some(full_scan).filter(|scan| scan.blocks.iter().all(|block| self.overlaps(block)));
-        let neighbor_scan = PartitionScan::for_neighbors(query, partition, starts, traces);
+        let neighbor_scan = PartitionScan::for_neighbors(query, partition, starts, traces, numbers);
         let scans = full_scan.into_iter().chain(neighbor_scan);
         scans
             .filter(|scan| scan.cost(lookups_per_block) <= lookups)
             .min_by_key(|scan| scan.cost(lookups_per_block))
     }
+}
+
+/// Returns the local blocks from `first_block` on that overlap `starts`, and may hold the traces with these `numbers`.
+pub(super) fn search_new_blocks(
+    query: &Arc<LeafQuery>,
+    starts: TimeRange,
+    first_block: BlockId,
+    traces: &Arc<NumberedTraces>,
+    numbers: &[u32],
+) -> Result<FoundBlocks, StorageError> {
+    let mut found = FoundBlocks::new();
+    for partition in query.view.partitions_within(starts) {
+        let first_new = partition.blocks.partition_point(|block| block.id < first_block);
+        let mut blocks = Vec::from_iter(partition.blocks.iter().skip(first_new));
+        blocks.retain(|block| {
+            matches!(block.location, BlockLocation::Local(_))
+                && query.has_tenant_rows(block)
+                && TraceWindow(starts).overlaps(block)
+        });
+        let block_starts = blocks.iter().map(|block| block.summary.starts());
+        let Some(block_starts) = block_starts.reduce(TimeRange::hull) else {
+            continue;
+        };
+        if blocks.len() * query.index.lookups_per_block_scan_on(partition.day) > numbers.len() {
+            found.extend(look_up_blocks(query, block_starts, traces, numbers.to_vec())?);
+            continue;
+        }
+        for block in blocks.into_iter().cloned() {
+            found.insert((block.day, block.id), BlockWithTraces { block, traces: None });
+        }
+    }
+    Ok(found)
 }
 
 /// Returns the blocks that overlap `starts` and in which the index has the traces with these ascending `numbers`.

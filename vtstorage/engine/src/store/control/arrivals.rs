@@ -7,6 +7,7 @@ use common_model::time::UnixNanos;
 use parking_lot::Mutex;
 use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use vtstorage_format::block::BlockId;
 
@@ -16,9 +17,9 @@ const ENTRY_INTERVAL: Duration = Duration::from_secs(600);
 const MAX_ENTRIES: usize = 4_500;
 
 /// Maps a time to the first block created from then on. Block ids ascend, so no earlier block holds spans that arrived
-/// later.
-#[derive(Debug, Default)]
-pub(crate) struct ArrivalIndex(Mutex<BTreeMap<UnixNanos, BlockId>>);
+/// later. Clones share the entries.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ArrivalIndex(Arc<Mutex<BTreeMap<UnixNanos, BlockId>>>);
 
 impl ArrivalIndex {
     /// Restores a persisted entry.
@@ -54,6 +55,12 @@ impl ArrivalIndex {
         let entries = self.0.lock();
         let before = entries.range(..=since).next_back();
         before.map_or(BlockId(0), |(_, first)| *first)
+    }
+
+    /// Like [`Self::first_block`], for a time from a sender's clock. If that is ahead, the latest arrivals still count.
+    pub(crate) fn first_block_by_sender_clock(&self, since: UnixNanos) -> BlockId {
+        let last = self.0.lock().last_key_value().map_or(UnixNanos(0), |(time, _)| *time);
+        self.first_block(since.min(last.saturating_sub(ENTRY_INTERVAL)))
     }
 }
 

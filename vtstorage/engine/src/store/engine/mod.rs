@@ -171,6 +171,10 @@ impl Engine {
         &self.inner.heads.arrivals
     }
 
+    pub(crate) fn arrival_index(&self) -> super::ArrivalIndex {
+        self.inner.flusher.arrivals().clone()
+    }
+
     /// Returns the earliest and latest possible value of the current time.
     pub fn now(&self) -> CurrentTimeBounds {
         self.inner.retained_days.now()

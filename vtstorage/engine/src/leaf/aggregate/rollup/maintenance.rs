@@ -322,6 +322,7 @@ impl RollupMaintenance {
         let mut query = LeafQuery::new(plan, context.clone(), view, index.clone(), self.pool.clone())?;
         query.adjacency = index.adjacency();
         query.max_trace_duration = index.max_trace_duration();
+        query.arrivals = Some(self.engine.arrival_index());
         if range.start > UnixNanos(0) && cold.as_ref().is_some_and(|cold| cold.blocks.is_empty()) {
             query.distant_search.unread = sources.unread_partitions(&query.plan, &extent);
         }

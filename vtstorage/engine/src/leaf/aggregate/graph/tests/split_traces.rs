@@ -5,7 +5,7 @@ use crate::leaf::execute;
 use crate::leaf::query::{CorruptionFlag, LeafQuery, TraceIndex};
 use crate::leaf::testing::{NOON, batch, blocks};
 use crate::leaf::tests::{POOL, plan};
-use crate::store::{HeadBatch, PartitionCatalog, StoreView};
+use crate::store::{ArrivalIndex, HeadBatch, PartitionCatalog, StoreView};
 use common_cluster::{Extent, ExtentRange, Slot, SlotSet};
 use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
 use common_model::span::{Resource, Span, SpanKind, StatusCode};
@@ -23,7 +23,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::batch::SpanBatch;
-use vtstorage_format::block::StoredBlock;
+use vtstorage_format::block::{BlockId, StoredBlock};
 use vtstorage_format::rows::DedupRevision;
 
 const SECOND: u64 = 1_000_000_000;
@@ -37,6 +37,8 @@ struct FakeStore {
     blocks: Vec<(Arc<StoredBlock>, Vec<Span>)>,
     head: Vec<Span>,
     next_block: u64,
+    /// If set, queries run as those of a client.
+    arrivals: Option<ArrivalIndex>,
 }
 
 /// An exact index that counts its lookups.
@@ -84,6 +86,12 @@ impl FakeStore {
         assert_eq!(blocks.len(), 1);
         self.next_block += 1;
         self.blocks.push((blocks.remove(0), spans));
+    }
+
+    /// Records that the following blocks are written from this time on.
+    fn advance_to(&mut self, time: u64) {
+        let arrivals = self.arrivals.get_or_insert_default();
+        arrivals.restore(UnixNanos(time), BlockId(self.next_block));
     }
 
     /// Creates one block for each 6 s of traffic. The three services of a trace deliver their spans to three
@@ -158,6 +166,8 @@ impl FakeStore {
         let view = StoreView::from_parts(heads, blocks, PartitionCatalog::new(0).into());
         let mut query = LeafQuery::new(plan.clone(), context, view, index, POOL.clone()).unwrap();
         query.max_trace_duration = Some(Duration::from_hours(24));
+        query.arrivals.clone_from(&self.arrivals);
+        query.is_for_client = self.arrivals.is_some();
         if let Some(slots) = slots {
             let epochs = (Epoch(0), Epoch(1));
             let ranges = vec![ExtentRange { epochs, slots }];
@@ -331,6 +341,25 @@ fn traces_with_a_recent_root_are_not_looked_up_before_the_horizon() {
     }
     let last_day = NOON + 3 * NANOS_PER_DAY;
     assert_eq!(store.check(between(last_day, last_day + SECOND)).index_lookups, 0);
+}
+
+#[test]
+fn new_traces_are_searched_for_only_in_the_earlier_blocks_that_are_new_too() {
+    let mut store = FakeStore::default();
+    // These are too many blocks to scan for three traces.
+    for number in 10..20 {
+        let start = NOON - (30 - number) * HOUR;
+        store.advance_to(start);
+        store.flush(trace(number, start, 1).concat());
+    }
+    store.advance_to(NOON - HOUR);
+    // The clock of `stock` is three days behind.
+    let [_, _, stock] = traces(0..3, NOON - 3 * NANOS_PER_DAY, 1);
+    store.flush(stock);
+    store.advance_to(NOON);
+    let [shop, cart, _] = traces(0..3, NOON, 1);
+    store.head = [shop, cart].concat();
+    assert_eq!(store.check(between(NOON, NOON + SECOND)).index_lookups, 0);
 }
 
 #[test]

@@ -71,8 +71,8 @@ async fn check_late_side(traces: u64, minutes_earlier: [u64; 2], late_side: usiz
 
 #[tokio::test]
 async fn late_parents_and_children_are_found_at_any_distance() {
-    // In the last case, the clock of `cart` is wrong.
-    for minutes_earlier in [[45, 0], [3 * 24 * 60, 0], [0, 20 * 60]] {
+    // In the last two cases, the clock of `cart` is wrong.
+    for minutes_earlier in [[45, 0], [3 * 24 * 60, 0], [0, 20 * 60], [0, 3 * 24 * 60]] {
         for late_side in [0, 1] {
             check_late_side(100, minutes_earlier, late_side).await;
         }
