@@ -34,7 +34,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::{BlockId, BlockRows, StoredBlock};
+use vtstorage_format::block::{BlockId, BlockLocation, BlockRows, StoredBlock};
 use vtstorage_format::rows::{RowSet, RowSource as _};
 use window::search_new_blocks;
 
@@ -79,8 +79,10 @@ pub(super) fn with_margin(starts: TimeRange) -> TimeRange {
 /// True if the horizon for the traces of a source is close to their starts. The heads and the newest blocks have no known
 /// neighbors yet, so each query of recent data would otherwise look up all their traces in two partitions.
 fn has_close_horizon(query: &LeafQuery, source: Option<&StoredBlock>) -> bool {
-    let has_no_neighbors = source.is_none_or(|block| query.adjacency.neighborhood(block, block.day).is_none());
-    has_no_neighbors && query.is_for_client && query.max_trace_duration.is_some()
+    let awaits_join = |block: &StoredBlock| {
+        matches!(block.location, BlockLocation::Local(_)) && query.adjacency.neighborhood(block, block.day).is_none()
+    };
+    query.is_for_client && query.max_trace_duration.is_some() && source.is_none_or(awaits_join)
 }
 
 /// Returns the parts of `ranges` that are within `bounds`.
