@@ -144,7 +144,13 @@ impl GraphSpanList {
             let Some(key) = self.by.get(key_index).cloned() else {
                 continue;
             };
-            let codes = self.load_codes(source, &matched, &key)?;
+            // The graph of an environment has the same keys for each side of a call.
+            let is_loaded = self.by.iter().take(key_index).any(|earlier| *earlier == key);
+            let codes = if is_loaded {
+                self.key_codes_or_load(first, source, &matched, &key)?
+            } else {
+                self.load_codes(source, &matched, &key)?
+            };
             if let Some(key_codes) = self.key_codes.get_mut(key_index) {
                 key_codes.extend(codes.unwrap_or_default());
                 key_codes.resize(self.nodes.len(), 0);
