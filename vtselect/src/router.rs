@@ -9,6 +9,7 @@ use crate::jaeger::{self, JaegerApi};
 use crate::logsql::api::{self as logsql, LogsqlApi};
 use crate::mcp;
 use crate::notifier;
+use crate::prometheus::remote_write::{self, CheckpointStore};
 use crate::prometheus::{self, PrometheusApi};
 use crate::retention::{self, RetentionApi};
 use crate::tempo::{self, StreamingQuerier, TempoApi};
@@ -30,6 +31,7 @@ use common_server::process::ServerProcess;
 use common_server::running_queries::queries_router;
 use common_server::tenancy::TenantLimiter;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use tower_http::compression::{CompressionLayer, CompressionLevel};
 use vtselect_runner::http::{add_caveat_headers, add_cost_headers, add_mirror_header, track_body_memory};
@@ -135,13 +137,20 @@ impl QueryApis {
         Ok(())
     }
 
-    /// Starts sending span metrics by Prometheus remote write, if that is configured. In a cluster, the nodes take
-    /// turns. Must be called within a Tokio runtime.
+    /// Starts sending span metrics by Prometheus remote write, if that is configured. The state of the counters is
+    /// kept in `data_directory`. Must be called within a Tokio runtime.
     ///
     /// # Errors
     /// Fails if the remote write configuration file cannot be read, or if it or the flags are invalid.
-    pub fn start_remote_write(&self, cluster: Option<Arc<dyn ClusterView>>) -> io::Result<()> {
-        prometheus::remote_write::start(&self.config.remote_write, &self.prometheus, cluster)
+    pub fn start_remote_write(&self, data_directory: &Path) -> io::Result<()> {
+        let checkpoints = CheckpointStore::in_directory(data_directory);
+        remote_write::start(&self.config.remote_write, &self.prometheus, checkpoints)
+    }
+
+    /// Like [`Self::start_remote_write`], in a cluster. The select nodes take turns.
+    pub(crate) fn start_remote_write_in_cluster(&self, view: Arc<dyn ClusterView>) -> io::Result<()> {
+        let checkpoints = CheckpointStore::Cluster(view);
+        remote_write::start(&self.config.remote_write, &self.prometheus, checkpoints)
     }
 
     /// Starts sending anomalies to Alertmanager, if that is configured. The arguments describe the listener of the web

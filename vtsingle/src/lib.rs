@@ -172,7 +172,7 @@ async fn run(
         .with_retention_rules(DownsamplingClient::local(services.downsampling.clone()))
         .with_web_ui(process_info)?;
     queries.start_federation()?;
-    queries.start_remote_write(None)?;
+    queries.start_remote_write(&config.storage.storage_data_path)?;
     queries.start_notifier(&config.http_listen_addr, &config.http)?;
     queries.serve_jaeger(&mut service, tls.clone()).await?;
     let others = &config.other_protocols;

@@ -92,7 +92,7 @@ async fn run(mut config: SelectNodeConfig, flags: EffectiveFlags, metrics: Metri
         let connected = federation.connect_addresses(&config.storage_nodes, &config.member_credentials);
         connected.map_err(io::Error::from)?;
     }
-    apis.start_remote_write(Some(node.view()))?;
+    apis.start_remote_write_in_cluster(node.view())?;
     apis.start_notifier(&config.http_listen_addr, &config.http)?;
     apis.serve_jaeger(&mut node.service, config.http.tls.server(None)?)
         .await?;

@@ -1,5 +1,5 @@
-//! Stores the checkpoint of the counters: in the queue directory, or in a cluster on the storage nodes, where the next
-//! lease holder finds it.
+//! Stores the checkpoint of the counters beside the spans: in the data directory, or in a cluster on the storage nodes,
+//! where the next lease holder finds it. The queue directory would not outlive a container.
 
 use super::counters::CounterCheckpoint;
 use super::error::RemoteWriteError;
@@ -10,20 +10,27 @@ use common_plan::contract::WriteError;
 use futures::future::join_all;
 use metrics::counter;
 use std::io::{self, Read as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Timeout of a request to a storage node.
 const RPC_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(super) enum CheckpointStore {
+const FILE_NAME: &str = "remote-write-checkpoint";
+
+#[derive(Clone)]
+pub(crate) enum CheckpointStore {
     File(PathBuf),
     /// Every storage node has a copy.
     Cluster(Arc<dyn ClusterView>),
 }
 
 impl CheckpointStore {
+    pub(crate) fn in_directory(directory: &Path) -> Self {
+        Self::File(directory.join(FILE_NAME))
+    }
+
     /// Returns the latest checkpoint, if there is an intact one.
     pub(super) async fn load(&self) -> Result<Option<CounterCheckpoint>, RemoteWriteError> {
         let copies = match self {

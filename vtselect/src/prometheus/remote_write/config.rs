@@ -26,8 +26,7 @@ pub struct RemoteWriteConfig {
     #[arg(long = "remoteWrite.delay", default_value = "1m", value_parser = Period::parse_seconds)]
     pub remote_write_delay: Period,
 
-    /// Directory for the queue of samples that the remote write server has not accepted yet. vtsingle also keeps the
-    /// state of the counters there
+    /// Directory for the queue of samples that the remote write server has not accepted yet
     #[arg(
         long = "remoteWrite.queuePath",
         default_value = "vt-remote-write",

@@ -26,13 +26,13 @@ mod totals;
 mod windows;
 mod writer;
 
+pub(crate) use checkpoints::CheckpointStore;
 pub(crate) use config::RemoteWriteConfig;
 
 use super::PrometheusApi;
 use crate::http_client::parse_http_url;
 use common_base::config::redact_secrets;
 use common_base::reload::HotReloaded;
-use common_cluster::ClusterView;
 use common_model::text;
 use error::RemoteWriteError;
 use lease::RemoteWriteLeaseClient;
@@ -56,7 +56,7 @@ const QUEUE_OPEN_RETRY_DELAY: Duration = Duration::from_secs(10);
 pub(crate) fn start(
     config: &RemoteWriteConfig,
     api: &Arc<PrometheusApi>,
-    cluster: Option<Arc<dyn ClusterView>>,
+    checkpoints: CheckpointStore,
 ) -> io::Result<()> {
     let Some(url) = config.remote_write_url.clone() else {
         return Ok(());
@@ -66,7 +66,7 @@ pub(crate) fn start(
     writer::check_interval(config).map_err(invalid_input)?;
     let rules = watch_rules(config).map_err(invalid_input)?;
     describe_metrics();
-    tokio::spawn(run(config.clone(), url, rules, api.clone(), cluster));
+    tokio::spawn(run(config.clone(), url, rules, api.clone(), checkpoints));
     Ok(())
 }
 
@@ -92,10 +92,10 @@ async fn run(
     url: String,
     rules: HotReloaded<RemoteWriteRules>,
     api: Arc<PrometheusApi>,
-    cluster: Option<Arc<dyn ClusterView>>,
+    checkpoints: CheckpointStore,
 ) {
     let (writer, sender) = loop {
-        match prepare(&config, &url, &rules, &api, cluster.is_some()) {
+        match prepare(&config, &url, &rules, &api, &checkpoints) {
             Ok(prepared) => break prepared,
             Err(error) => {
                 counter!("vt_remote_write_errors_total").increment(1);
@@ -106,9 +106,9 @@ async fn run(
     };
     tracing::info!(url = redact_secrets(&url), "remote write of span metrics enabled");
     tokio::spawn(sender.run());
-    match cluster {
-        None => writer.run_standalone().await,
-        Some(view) => writer.run_with_lease(RemoteWriteLeaseClient::new(view)).await,
+    match checkpoints {
+        CheckpointStore::File(_) => writer.run_standalone().await,
+        CheckpointStore::Cluster(view) => writer.run_with_lease(RemoteWriteLeaseClient::new(view)).await,
     }
 }
 
@@ -117,7 +117,7 @@ fn prepare(
     url: &str,
     rules: &HotReloaded<RemoteWriteRules>,
     api: &Arc<PrometheusApi>,
-    is_clustered: bool,
+    checkpoints: &CheckpointStore,
 ) -> Result<(RemoteWriteProducer, RemoteWriteSender), RemoteWriteError> {
     let directory = &config.remote_write_queue_path;
     let in_directory = |error| RemoteWriteError::OpenQueue {
@@ -126,13 +126,13 @@ fn prepare(
     };
     let queue = RemoteWriteQueue::open(directory, config.remote_write_max_queue_bytes.as_usize() as u64)
         .map_err(in_directory)?;
-    if is_clustered {
+    if matches!(checkpoints, CheckpointStore::Cluster(_)) {
         // The lease holder rewrites whatever an earlier process left in the queue.
         queue.clear().map_err(in_directory)?;
     }
     let queue = Arc::new(queue);
     let sender = RemoteWriteSender::new(url, rules.clone(), queue.clone())?;
-    let writer = RemoteWriteProducer::new(config, rules.clone(), api.clone(), queue)?;
+    let writer = RemoteWriteProducer::new(config, rules.clone(), api.clone(), queue, checkpoints.clone())?;
     Ok((writer, sender))
 }
 

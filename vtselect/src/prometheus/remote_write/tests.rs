@@ -99,7 +99,8 @@ async fn writer(directory: &Path) -> (RemoteWriteProducer, Arc<RemoteWriteQueue>
 async fn writer_with_rules(directory: &Path, rules: RemoteWriteRules) -> (RemoteWriteProducer, Arc<RemoteWriteQueue>) {
     let queue = Arc::new(RemoteWriteQueue::open(directory, 1 << 20).unwrap());
     let config = RemoteWriteConfig::default();
-    let writer = RemoteWriteProducer::new(&config, rules, api(3).await, queue.clone()).unwrap();
+    let checkpoints = CheckpointStore::in_directory(directory);
+    let writer = RemoteWriteProducer::new(&config, rules, api(3).await, queue.clone(), checkpoints).unwrap();
     (writer, queue)
 }
 
@@ -393,6 +394,7 @@ async fn invalid_rules_fail_startup_and_valid_rules_are_reloaded() {
         ..RemoteWriteConfig::default()
     };
     let api = api(1).await;
+    let checkpoints = CheckpointStore::in_directory(directory.path());
     for (text, reason) in [
         (None, "series.toml"),
         (Some(""), "series"),
@@ -401,7 +403,7 @@ async fn invalid_rules_fail_startup_and_valid_rules_are_reloaded() {
         if let Some(text) = text {
             std::fs::write(&path, text).unwrap();
         }
-        let error = start(&config, &api, None).unwrap_err().to_string();
+        let error = start(&config, &api, checkpoints.clone()).unwrap_err().to_string();
         assert!(
             error.contains("--remoteWrite.config") && error.contains(reason),
             "{error}"
@@ -411,7 +413,7 @@ async fn invalid_rules_fail_startup_and_valid_rules_are_reloaded() {
         remote_write_url: Some("prometheus:9090".to_owned()),
         ..config.clone()
     };
-    let error = start(&invalid_config, &api, None).unwrap_err().to_string();
+    let error = start(&invalid_config, &api, checkpoints).unwrap_err().to_string();
     assert!(error.contains("--remoteWrite.url"), "{error}");
 
     std::fs::write(&path, RULES).unwrap();
@@ -435,7 +437,9 @@ async fn changed_rules_apply_from_the_next_interval() {
     };
     let rules = watch_rules(&config).unwrap();
     let queue = Arc::new(RemoteWriteQueue::open(&directory.path().join("queue"), 1 << 20).unwrap());
-    let mut writer = RemoteWriteProducer::new(&config, rules.clone(), api(3).await, queue.clone()).unwrap();
+    let checkpoints = CheckpointStore::in_directory(directory.path());
+    let mut writer =
+        RemoteWriteProducer::new(&config, rules.clone(), api(3).await, queue.clone(), checkpoints).unwrap();
     let written = async |writer: &mut RemoteWriteProducer, minute: i64| {
         writer.write(START + minute * 60_000).await.unwrap();
         let (name, request) = queue.peek_oldest().await.unwrap();
@@ -508,7 +512,7 @@ async fn url_password_is_not_logged() {
         .unwrap()
         .add(1, &[vec![1]])
         .unwrap();
-    start(&config, &api(1).await, None).unwrap();
+    start(&config, &api(1).await, CheckpointStore::in_directory(directory.path())).unwrap();
     let redacted_url = format!("http://secret@{free}/write");
     let is_logged = |text: &str| {
         text.lines()

@@ -37,9 +37,6 @@ const LONG_SPAN_DELAY_DIVISOR: u32 = 10;
 /// The file that stores the [`WritePosition`]. In a cluster, the position in the lease takes precedence.
 const POSITION_FILE: &str = "until";
 
-/// The file that stores the [`CounterCheckpoint`], except in a cluster.
-const CHECKPOINT_FILE: &str = "checkpoint";
-
 /// Evaluates the rules for each interval and queues the samples.
 pub(super) struct RemoteWriteProducer {
     delay: Duration,
@@ -65,6 +62,7 @@ impl RemoteWriteProducer {
         rules: impl Into<HotReloaded<RemoteWriteRules>>,
         api: Arc<PrometheusApi>,
         queue: Arc<RemoteWriteQueue>,
+        checkpoints: CheckpointStore,
     ) -> Result<Self, RemoteWriteError> {
         let latest_rules: HotReloaded<RemoteWriteRules> = rules.into();
         let delay: Duration = config.remote_write_delay.into();
@@ -82,7 +80,7 @@ impl RemoteWriteProducer {
             latest_rules,
             evaluator,
             position: read_position(queue.directory())?.map(WritePosition::decode),
-            checkpoints: CheckpointStore::File(queue.directory().join(CHECKPOINT_FILE)),
+            checkpoints,
             queue,
             counters: None,
             gauges: ActiveGauges::default(),
@@ -99,7 +97,6 @@ impl RemoteWriteProducer {
     /// Writes intervals whenever this node holds the lease. An interval only counts as written once it is sent. Until
     /// then, another node can recompute it from the spans.
     pub(super) async fn run_with_lease(mut self, client: RemoteWriteLeaseClient) {
-        self.checkpoints = CheckpointStore::Cluster(client.view.clone());
         loop {
             let lease = client.acquire().await;
             tracing::info!("this node acquired the remote write lease and now writes span metrics");

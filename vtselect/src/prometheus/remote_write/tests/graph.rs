@@ -46,6 +46,7 @@ async fn default_writer(
         RemoteWriteRules::default(),
         api,
         queue.clone(),
+        CheckpointStore::in_directory(directory),
     );
     (writer.unwrap(), queue)
 }
@@ -124,7 +125,9 @@ async fn calls_of_other_traces_are_written_beside_a_huge_trace() {
     let api = api_with_huge_trace(store);
     let queue = Arc::new(RemoteWriteQueue::open(directory.path(), 1 << 20).unwrap());
     let config = RemoteWriteConfig::default();
-    let mut writer = RemoteWriteProducer::new(&config, RemoteWriteRules::default(), api, queue.clone()).unwrap();
+    let rules = RemoteWriteRules::default();
+    let checkpoints = CheckpointStore::in_directory(directory.path());
+    let mut writer = RemoteWriteProducer::new(&config, rules, api, queue.clone(), checkpoints).unwrap();
     writer.write(START + 60_000).await.unwrap();
     let mut edges = decode_samples(&queue.peek_oldest().await.unwrap().1);
     edges.retain(|(name, ..)| name.contains("graph_request_total"));

@@ -39,7 +39,8 @@ impl SpanSource for ReplaceableStore {
 
 /// A writer with its store, and what a server has received from it.
 struct Installation {
-    directory: tempfile::TempDir,
+    queue_directory: tempfile::TempDir,
+    data_directory: tempfile::TempDir,
     store: Arc<ReplaceableStore>,
     api: Arc<PrometheusApi>,
     writer: Option<RemoteWriteProducer>,
@@ -56,7 +57,8 @@ impl Installation {
         let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
         let runner = QueryRunner::new(config.runner_options(), store.clone(), pool);
         Self {
-            directory: tempfile::tempdir().unwrap(),
+            queue_directory: tempfile::tempdir().unwrap(),
+            data_directory: tempfile::tempdir().unwrap(),
             store,
             api: Arc::new(PrometheusApi::new(&config, runner.into())),
             writer: None,
@@ -69,11 +71,19 @@ impl Installation {
     async fn write(&mut self, end: i64, spans: &[Span]) {
         let store = Arc::new(store_with_spans(spans).await);
         *self.store.0.lock() = Some(store);
-        let path = self.directory.path();
+        let path = self.queue_directory.path();
+        let checkpoints = CheckpointStore::in_directory(self.data_directory.path());
         let writer = self.writer.get_or_insert_with(|| {
             let queue = Arc::new(RemoteWriteQueue::open(path, 1 << 20).unwrap());
             let rules: RemoteWriteRules = HISTOGRAM_RULES.parse().unwrap();
-            RemoteWriteProducer::new(&RemoteWriteConfig::default(), rules, self.api.clone(), queue).unwrap()
+            RemoteWriteProducer::new(
+                &RemoteWriteConfig::default(),
+                rules,
+                self.api.clone(),
+                queue,
+                checkpoints,
+            )
+            .unwrap()
         });
         writer.write(end).await.unwrap();
         let request = std::fs::read(path.join(format!("{end:016}-000000.request"))).ok();
@@ -172,13 +182,26 @@ async fn spans_of_an_outage_count_although_its_intervals_are_skipped() {
 }
 
 #[tokio::test]
+async fn counters_continue_after_an_erasure_and_the_loss_of_the_queue_directory() {
+    let erased = [span(1, "GET", START, 5), span(2, "GET", START, 5)];
+    let mut installation = Installation::new();
+    installation.write(START + MINUTE, &erased).await;
+
+    installation.writer = None;
+    installation.queue_directory = tempfile::tempdir().unwrap();
+    let during_the_restart = [span(3, "GET", START + MINUTE, 5)];
+    installation.write(START + 3 * MINUTE, &during_the_restart).await;
+    assert_eq!(installation.histogram("GET"), [3.0, 3.0, 3.0]);
+}
+
+#[tokio::test]
 async fn the_checkpoint_has_no_labels_and_a_restart_writes_only_those_of_stored_spans() {
     let minute = |number: i64| START + number * MINUTE;
     let spans = [span(1, "GET", START, 5), span(2, "ann@example.com", START, 5)];
     let mut installation = Installation::new();
     installation.write(minute(1), &spans).await;
-    let directory = installation.directory.path().to_owned();
-    let file = std::fs::File::open(directory.join("checkpoint")).unwrap();
+    let directory = installation.queue_directory.path().to_owned();
+    let file = std::fs::File::open(installation.data_directory.path().join("remote-write-checkpoint")).unwrap();
     let mut checkpoint = Vec::new();
     std::io::copy(&mut snap::read::FrameDecoder::new(file), &mut checkpoint).unwrap();
     assert!(!checkpoint.is_empty() && !String::from_utf8_lossy(&checkpoint).contains("ann@"));

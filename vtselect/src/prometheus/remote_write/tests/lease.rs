@@ -165,7 +165,9 @@ fn start_node(
     let queue = Arc::new(RemoteWriteQueue::open(directory, 1 << 20).unwrap());
     let rules: RemoteWriteRules = RULES.parse().unwrap();
     let sender = RemoteWriteSender::new(url, rules.clone(), queue.clone()).unwrap();
-    let writer = RemoteWriteProducer::new(&RemoteWriteConfig::default(), rules, api.clone(), queue).unwrap();
+    let checkpoints = CheckpointStore::Cluster(storage.view());
+    let writer =
+        RemoteWriteProducer::new(&RemoteWriteConfig::default(), rules, api.clone(), queue, checkpoints).unwrap();
     let client = RemoteWriteLeaseClient {
         tick: Duration::from_millis(20),
         ..RemoteWriteLeaseClient::new(storage.view())

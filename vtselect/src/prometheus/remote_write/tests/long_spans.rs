@@ -49,7 +49,9 @@ async fn write_minutes(directory: &Path, spans: &[Span], minutes: RangeInclusive
     let api = api_with_spans(spans, &SelectConfig::default()).await;
     let queue = Arc::new(RemoteWriteQueue::open(directory, 1 << 20).unwrap());
     let rules: RemoteWriteRules = LONG_SPAN_RULES.parse().unwrap();
-    let mut writer = RemoteWriteProducer::new(&RemoteWriteConfig::default(), rules, api, queue.clone()).unwrap();
+    let config = RemoteWriteConfig::default();
+    let checkpoints = CheckpointStore::in_directory(directory);
+    let mut writer = RemoteWriteProducer::new(&config, rules, api, queue.clone(), checkpoints).unwrap();
     for minute in minutes {
         writer.write(START + minute * MINUTE).await.unwrap();
     }
