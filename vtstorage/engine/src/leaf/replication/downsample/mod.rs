@@ -4,6 +4,7 @@
 //! object storage.
 
 mod cold;
+mod inherited_models;
 mod rules;
 mod selector;
 

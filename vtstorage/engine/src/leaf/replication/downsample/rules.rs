@@ -1,6 +1,7 @@
 //! Finds the traces that retention rules match, by running each rule as a search without a result limit.
 
 use super::DownsampleRequest;
+use super::inherited_models::inherit_models;
 use crate::leaf::query::{CorruptionFlag, LeafQuery};
 use crate::leaf::stream::LeafResultPart;
 use crate::leaf::{Leaf, execute};
@@ -101,6 +102,7 @@ pub(super) async fn collect_matched_traces(query: LeafQuery, matched: &mut Tenan
 /// Builds a rule's search plan for one day: up to `limit` traces, with as little data per trace as possible.
 pub(super) fn rule_search_plan(rule: &RetentionRule, day: Date, limit: usize) -> Result<QueryPlan, WriteError> {
     let mut plan = rule.search().map_err(WriteError::Invalid)?;
+    inherit_models(&mut plan);
     plan.range = day.time_range();
     if let QueryShape::Summaries(query) = &mut plan.shape {
         (query.limit, query.spans_per_set) = (limit, 0);
