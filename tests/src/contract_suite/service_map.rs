@@ -262,7 +262,7 @@ pub async fn databases_do_not_share_nodes(harness: &StoreHarness) {
     let [postgres, mysql] = [("db.system", "postgresql"), ("db.system.name", "mysql")];
     let app = ("db.name", "app");
     // The attributes of a client span, and the name of its database in metrics.
-    let databases: [(&[(&str, &str)], &str); 10] = [
+    let databases: [(&[(&str, &str)], &str); 12] = [
         (&[postgres, app, ("net.peer.name", "orders-db")], "orders-db"),
         (&[postgres, app, ("net.peer.ip", "10.0.0.7")], "10.0.0.7"),
         (&[postgres, app], "app (postgresql)"),
@@ -277,6 +277,11 @@ pub async fn databases_do_not_share_nodes(harness: &StoreHarness) {
         (
             &[mysql, ("net.peer.name", "localhost"), ("net.peer.port", "3307")],
             "localhost:3307",
+        ),
+        (&[postgres, ("server.address", "pg"), ("server.port", "5432")], "pg"),
+        (
+            &[postgres, ("net.peer.name", "pg"), ("net.peer.port", "5433")],
+            "pg (5433)",
         ),
         (&[("db.system", "redis")], "redis"),
     ];
@@ -300,9 +305,9 @@ pub async fn databases_do_not_share_nodes(harness: &StoreHarness) {
     assert_eq!(metric_edges(harness, "").await, expected);
 
     let on_port = |number, port| query_span(number, &[postgres, ("server.address", "host"), ("server.port", port)]);
-    let map = write_and_query_edges(harness, &[on_port(20, "5432"), on_port(21, "5433")]).await;
+    let map = write_and_query_edges(harness, &[on_port(20, "5432"), on_port(21, "6379")]).await;
     let on_host = map.keys().filter(|edge| edge.starts_with("shop>host"));
-    assert_eq!(Vec::from_iter(on_host), ["shop>host (5432)", "shop>host (5433)"]);
+    assert_eq!(Vec::from_iter(on_host), ["shop>host (5432)", "shop>host (6379)"]);
 }
 
 /// The wait time runs from the end of the producer to the start of the consumer, whether that is its child or links to

@@ -8,7 +8,10 @@ use super::time_series::{HistogramCell, OperationSeries};
 use super::time_steps::TimeSteps;
 use common_model::span::SpanKind;
 use common_plan::contract::QueryError;
-use common_plan::query::graph::{CallFunction, CallGroup, CallKey, CallSide, ConnectionType, ServiceGraphQuery};
+use common_plan::query::graph::{
+    CallFunction, CallGroup, CallKey, CallSide, ConnectionType, ServiceGraphQuery, split_environment_conditions,
+    tests_environment,
+};
 use common_plan::query::states::{Quantile, StateList};
 use common_plan::query::{ArithmeticOp, Column, CompareOp, QueryShape, SpanExpr, SpanField, SpanFilter};
 use common_plan::schedule::maybe_yield;
@@ -17,11 +20,15 @@ use std::collections::BTreeMap;
 /// Each power of two is divided into this many histogram buckets. The waits of one step in one bucket form a cell.
 const BUCKETS_PER_DOUBLING: f64 = 16.0;
 
-/// Returns the time series of queue waits for each consumer. `None` if reading them exceeds a limit.
+/// Returns the time series of queue waits for each consumer. `None` if they cannot be read.
 pub(super) fn read_queue_waits(
     reader: &AnalysisReader<'_>,
     steps: TimeSteps,
 ) -> Result<Option<Vec<OperationSeries>>, QueryError> {
+    if tests_environment(&split_environment_conditions(&reader.filter).1) {
+        reader.report_limit("queue wait times were not checked: a condition tests the environment and another field");
+        return Ok(None);
+    }
     let by = [steps.group_key(), group_by(Column::Field(SpanField::Name))];
     let query = ServiceGraphQuery {
         by: by

@@ -14,7 +14,8 @@ const PEER = 'derived:peer';
 const CALLEE_FIELDS = [PEER, 'span_attr:peer.service', 'span_attr:service.peer.name'];
 const SYSTEM_FIELDS = ['span_attr:db.system', 'span_attr:db.system.name'];
 const DATABASE_FIELDS = [...SYSTEM_FIELDS, 'span_attr:db.name', 'span_attr:db.namespace'];
-const QUALIFIER_FIELDS = [...SYSTEM_FIELDS, 'span_attr:server.port'];
+const PORT_KEYS = ['server.port', 'net.peer.port', 'network.peer.port', 'net.sock.peer.port'];
+const QUALIFIER_FIELDS = [...SYSTEM_FIELDS, ...PORT_KEYS.map((key) => `span_attr:${key}`)];
 
 /** @param {string} caller @param {string[]} names */
 function peerFilter(caller, names) {

@@ -1,6 +1,9 @@
 //! The options with which a plan runs. They are sent beside the plan, so a new option needs no new wire schema.
 
+use common_model::ids::TenantId;
 use common_model::span::sampling::SamplingRules;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Instant;
 
 /// The immutable options of one plan. Except for `hints`, they are the same for all plans of a request.
@@ -13,6 +16,8 @@ pub struct PlanOptions {
     /// If set, stores also count each span by its sampling weight under these rules, wherever they apply the weights
     /// of downsampling.
     pub sampling: Option<SamplingRules>,
+    /// In a request over several tenants, the rules that replace `sampling` for the stores of each. Never sent.
+    pub sampling_by_tenant: Option<Arc<BTreeMap<TenantId, SamplingRules>>>,
     /// If set in place of `sampling`, stores report whether these rules would have changed an aggregate.
     pub unapplied_sampling: Option<SamplingRules>,
     /// If set, a trace above this limit, or too large for the query's memory, does not fail the plan. A store returns

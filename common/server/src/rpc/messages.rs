@@ -90,6 +90,7 @@ pub fn query_from_proto(
         partial_allowed: request.partial_allowed,
         for_erasure: request.for_erasure,
         sampling: sampling_from_proto(request.sampling.as_ref())?,
+        sampling_by_tenant: None,
         unapplied_sampling: sampling_from_proto(request.unapplied_sampling.as_ref())?,
         trace_limit: request.trace_limit.map(|limit| TraceSizeLimit {
             spans: usize::try_from(limit.spans).unwrap_or(usize::MAX),

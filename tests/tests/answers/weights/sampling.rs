@@ -6,14 +6,16 @@ use super::{
     suite_store, url_encode,
 };
 use crate::open_engine;
+use axum::Extension;
 use common_memory_store::MemoryStore;
-use common_model::ids::{SpanId, TraceId};
+use common_model::ids::{SpanId, TenantId, TraceId};
 use common_model::span::weight::WEIGHT_KEY;
 use common_model::span::{Span, SpanKind};
 use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use common_model::value::Attribute;
+use common_server::tenancy::QueryScope;
 use std::sync::Arc;
-use tests::contract_suite::{Random, StoreUnderTest};
+use tests::contract_suite::{FlushMode, Random, StoreHarness, StoreUnderTest};
 use vtselect::SelectConfig;
 
 fn memory_store() -> StoreUnderTest {
@@ -147,6 +149,34 @@ fn request(number: u64, trace_state: &str, start: u64) -> [Span; 3] {
         span(2, "shop", SpanKind::CLIENT),
         span(3, "cart", SpanKind::SERVER),
     ]
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_root_spans_of_one_tenant_confirm_no_weight_of_another() {
+    let noon = midnight() + NANOS_PER_DAY / 2;
+    let memory = Arc::new(MemoryStore::new());
+    let store = || StoreUnderTest::new(memory.clone(), memory.clone());
+    let other = TenantId::new(7, 0);
+    let harness = StoreHarness::new(store(), FlushMode::Head);
+    harness
+        .write_as(other, &request(1, "ot=th:c", noon + SECOND)[1..])
+        .await;
+    let scope = QueryScope {
+        other_tenants: vec![other],
+        ..QueryScope::default()
+    };
+    let router = router(store(), &request(2, "ot=th:c", noon + SECOND)).await;
+    let router = router.layer(Extension(scope));
+    for selector in [
+        "traces_spanmetrics_calls_total{service='cart'}",
+        "traces_service_graph_request_total{client='shop',server='cart'}",
+    ] {
+        let query = url_encode(&format!("sum(increase({selector}[1h]))"));
+        let time = noon / SECOND + 600;
+        let path = format!("/select/prometheus/api/v1/query?time={time}&query={query}");
+        let (lines, _) = get(&router, &path).await;
+        assert_eq!(lines[0]["data"]["result"][0]["value"][1], "5", "{selector}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -78,15 +78,15 @@ pub(super) struct ExactSource(pub Arc<dyn SpanSource>);
 #[boxed_async]
 impl SpanSource for ExactSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
-        // A catalog covers all days, so a doubt about any of them would disable every search form.
-        if matches!(plan.shape, QueryShape::Catalog(_)) {
-            return self.0.query(plan, context).await;
-        }
         let caveats = context.caveats().clone();
         let parts = self.0.query(plan, context).await?;
-        let failure = stream::once(async move { caveats.missing_data_cause() })
-            .filter_map(|cause| ready(cause.map(|cause| Err(inexact_error(&cause)))));
-        Ok(parts.chain(failure).boxed())
+        // A reader may stop after any part, and there may be none.
+        let parts_and_end = parts.map(Some).chain(stream::iter([None]));
+        let checked = parts_and_end.filter_map(move |part| {
+            let failure = caveats.missing_data_cause().map(|cause| Err(inexact_error(&cause)));
+            ready(failure.or(part))
+        });
+        Ok(checked.boxed())
     }
 }
 

@@ -3,7 +3,7 @@
 //! gives them.
 
 use super::ConnectionType;
-use crate::query::derived::with_loopback_port;
+use crate::query::derived::{is_loopback, with_loopback_port};
 use crate::query::{AggregateGroups, GroupKeyValue};
 use hashbrown::HashSet;
 use std::collections::BTreeMap;
@@ -11,9 +11,20 @@ use std::collections::BTreeMap;
 /// Separates a database's own name from its system in the results of stores.
 const SYSTEM_SEPARATOR: &str = " · ";
 
+/// The default ports of common databases, and of HTTP. Clients may omit them, so they are no part of a name.
+const DEFAULT_PORTS: [u16; 15] = [
+    80, 443, 1_433, 1_521, 3_306, 5_432, 6_379, 7_687, 8_123, 9_000, 9_042, 9_200, 11_211, 26_257, 27_017,
+];
+
 /// Returns the name that a store gives to a database without a peer service. Only `name` must not be empty.
 pub fn stored_database_name(name: &str, system: &str, host: &str, port: &str) -> String {
-    if !host.is_empty() {
+    let has_other_port = port
+        .parse()
+        .is_ok_and(|port: u16| port != 0 && !DEFAULT_PORTS.contains(&port));
+    let ends_with_port = host.rsplit_once(':').is_some_and(|(_, end)| end == port);
+    if !host.is_empty() && has_other_port && !ends_with_port && !is_loopback(host) {
+        qualified_name(host, port)
+    } else if !host.is_empty() {
         with_loopback_port(host.to_owned(), || (!port.is_empty()).then(|| port.to_owned()))
     } else if system.is_empty() || system == name {
         name.to_owned()

@@ -66,7 +66,7 @@ impl CallEnvironments {
     /// Rewrites a plan for a service graph that selects or groups by environment. Leaves any other plan as it is.
     ///
     /// # Errors
-    /// Fails if the plan is invalid.
+    /// Fails if the plan is invalid, or if one condition tests both the environment and another field.
     pub fn take_from(plan: &mut QueryPlan) -> Result<Option<Self>, QueryError> {
         let QueryShape::ServiceGraph(query) = &mut plan.shape else {
             return Ok(None);
@@ -76,6 +76,13 @@ impl CallEnvironments {
         let mut key_indexes = vec![None; KEY_PREFIX_LEN];
         key_indexes.extend(query.by.iter().map(index_of));
         let (condition, others) = split_environment_conditions(&plan.filter);
+        if tests_environment(&others) {
+            return Err(QueryError::Invalid(
+                "a condition on calls cannot combine the environment with another field by `or` or `not (...)`: the \
+                 environment is the caller's, and other fields are the callee's. Combine them with `and`"
+                    .to_owned(),
+            ));
+        }
         if !tests_environment(&condition) && key_indexes.iter().all(Option::is_none) {
             return Ok(None);
         }
@@ -117,6 +124,35 @@ impl ColumnAccess for EnvironmentValues<'_> {
         match environment_index(column).map(|index| self.0[index]) {
             None | Some(GroupKeyValue::Missing) => false,
             Some(value) => test(&ColumnValue::Attr(&AttrValue::Str(value.text().into()))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::query::graph::ServiceGraphQuery;
+    use common_model::ids::TenantId;
+    use common_model::time::TimeRange;
+
+    #[test]
+    fn a_condition_on_both_the_environment_and_another_field_is_refused() {
+        let environment = |name| SpanFilter::text_equals(Column::resource(ENVIRONMENT_KEYS[0]), name);
+        let service = || SpanFilter::text_equals(Column::resource("service.name"), "cart");
+        let not = |filter| SpanFilter::Not(Box::new(filter));
+        let either = SpanFilter::Or(vec![environment("us"), environment("eu")]);
+        for (filter, is_valid) in [
+            (not(either).and(service()), true),
+            (SpanFilter::Or(vec![environment("us"), service()]), false),
+            (not(environment("us").and(service())), false),
+        ] {
+            let mut plan = QueryPlan {
+                tenant: TenantId::default(),
+                range: TimeRange::ALL,
+                filter,
+                shape: QueryShape::ServiceGraph(ServiceGraphQuery::summary()),
+            };
+            assert_eq!(CallEnvironments::take_from(&mut plan).is_ok(), is_valid);
         }
     }
 }

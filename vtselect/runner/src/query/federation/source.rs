@@ -56,6 +56,29 @@ impl UnionSource {
         self.times.record(range);
     }
 
+    /// Returns a source for each tenant of the request. Plans still name the first tenant.
+    pub(crate) fn split_by_tenant(&self) -> BTreeMap<TenantId, Arc<dyn SpanSource>> {
+        let mut by_tenant: BTreeMap<TenantId, Vec<Arc<Target>>> = BTreeMap::new();
+        for target in self.targets.iter().flatten() {
+            by_tenant
+                .entry(target.requested_tenant)
+                .or_default()
+                .push(target.clone());
+        }
+        let to_source = |(tenant, targets): (TenantId, Vec<Arc<Target>>)| {
+            let source: Arc<dyn SpanSource> = Arc::new(Self {
+                federation: self.federation.clone(),
+                targets: Ok(targets),
+                user: self.user.clone(),
+                times: self.times.clone(),
+                opened_traces: Mutex::default(),
+                ..*self
+            });
+            (tenant, source)
+        };
+        by_tenant.into_iter().map(to_source).collect()
+    }
+
     /// True if plans travel to another deployment.
     pub fn has_remote_members(&self) -> bool {
         self.targets.iter().flatten().any(|target| !target.member.is_local())

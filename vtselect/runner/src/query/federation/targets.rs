@@ -12,7 +12,7 @@ use common_server::tenancy::{MemberSelection, QueryScope};
 use futures::future::{join_all, ready};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 /// One tenant of one member, for the duration of a request.
@@ -21,6 +21,8 @@ pub(super) struct Target {
     pub member: Arc<Member>,
     /// As the member knows it.
     pub tenant: TenantId,
+    /// As the request names it.
+    pub requested_tenant: TenantId,
     /// The reason for each mirror that has failed. It stays excluded, so that the plans of a request agree.
     failures: Arc<Mutex<HashMap<usize, String>>>,
     /// The result is complete without this target.
@@ -68,11 +70,14 @@ pub(super) fn select(
     for member in members {
         let requested = std::iter::once(&tenant).chain(&scope.other_tenants);
         // Several tenants may map to the same one.
-        let tenants: BTreeSet<TenantId> = requested.filter_map(|tenant| member.map_tenant(*tenant)).collect();
-        for tenant in tenants {
+        let tenants: BTreeMap<TenantId, TenantId> = requested
+            .filter_map(|tenant| Some((member.map_tenant(*tenant)?, *tenant)))
+            .collect();
+        for (tenant, requested_tenant) in tenants {
             targets.push(Arc::new(Target {
                 member: member.clone(),
                 tenant,
+                requested_tenant,
                 failures: Arc::default(),
                 is_optional: false,
                 shared: shared.clone(),
@@ -88,6 +93,7 @@ pub(super) fn detached(targets: &[Arc<Target>]) -> Vec<Arc<Target>> {
     let detach = |target: &Arc<Target>| Target {
         member: target.member.clone(),
         tenant: target.tenant,
+        requested_tenant: target.requested_tenant,
         failures: Arc::default(),
         is_optional: false,
         shared: shared.clone(),
@@ -129,6 +135,13 @@ impl Target {
         call: MemberCall,
     ) -> Result<QueryResultStream, QueryError> {
         plan.tenant = self.tenant;
+        let mut options = context.options();
+        if let Some((rules, by_tenant)) = options.sampling.as_mut().zip(options.sampling_by_tenant.take())
+            && let Some(own) = by_tenant.get(&self.requested_tenant)
+        {
+            rules.clone_from(own);
+        }
+        let context = context.with_options(options);
         if let (true, [storage]) = (self.shared.is_only_local, self.member.mirrors.as_slice()) {
             // Local storage applies the policy for partial results itself.
             return storage.query(plan, context.child(), call).await;

@@ -7,13 +7,13 @@ use crate::leaf::aggregate::matched_rows::MatchedRows;
 use common_model::invariant::DebugUnwrap;
 use common_model::span::SpanKind;
 use common_model::span::parents::ParentRef;
-use common_plan::query::derived::{DerivedField, is_loopback};
+use common_plan::query::derived::DerivedField;
 use common_plan::query::graph::{
     DATABASE_KEYS, DATABASE_SYSTEM_KEYS, DB_NAMESPACE_KEY, GraphSpan, OLD_HOST_KEYS, PEER_ADDRESS_KEY, PEER_PORT_KEY,
     PEER_SERVICE_KEYS, PORT_KEYS, SERVER_ADDRESS_KEY, stored_database_name,
 };
 use common_plan::query::{Column, GroupKeyValue};
-use hashbrown::{HashMap, HashSet};
+use hashbrown::HashMap;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::rows::RowSource;
 
@@ -109,9 +109,8 @@ fn set_database_names(
             );
         }
     }
-    let distinct_hosts: HashSet<u32> = hosts.iter().copied().collect();
-    if distinct_hosts.iter().any(|host| is_loopback(&spans.values.text(*host))) {
-        for column in PORT_KEYS.map(Column::span) {
+    for column in PORT_KEYS.map(Column::span) {
+        if ports.contains(&MISSING_CODE) {
             fill(&mut ports, spans.load_codes(source, matched, &unbucketed_key(column))?);
         }
     }
