@@ -248,9 +248,6 @@ async fn searches_and_lists_fail_in_formats_whose_clients_show_no_warning() {
         "logsql/hits?query=*&start=1h&step=1h",
         "logsql/facets?query=*",
         "logsql/query?query=*%7Climit+1",
-        "jaeger/api/services",
-        "jaeger/api/services/shop/operations",
-        "zipkin/api/v2/services",
     ] {
         let reply = get(&router, path).await;
         assert!(

@@ -78,6 +78,10 @@ pub(super) struct ExactSource(pub Arc<dyn SpanSource>);
 #[boxed_async]
 impl SpanSource for ExactSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
+        // A catalog covers all days, so a doubt about any of them would disable every search form.
+        if matches!(plan.shape, QueryShape::Catalog(_)) {
+            return self.0.query(plan, context).await;
+        }
         let caveats = context.caveats().clone();
         let parts = self.0.query(plan, context).await?;
         // A reader may stop after any part, and there may be none.
