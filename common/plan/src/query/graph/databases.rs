@@ -1,6 +1,6 @@
 //! The names of databases. Clients such as Grafana know a node only by its name, so a name must tell a database from
-//! other databases and from services. It is extended only where it would not: most graphs keep the names that Tempo
-//! gives them.
+//! other databases and from services. It is extended only where it would not: most graphs keep the names that
+//! other backends give them.
 
 use super::ConnectionType;
 use crate::query::derived::{is_loopback, with_loopback_port};
