@@ -169,6 +169,7 @@ async fn run(
     let query = LeafQuery::new(plan.clone(), context.clone(), engine.view(), index, pool).unwrap();
     let mut query = query.restrict(extent.clone(), CorruptionFlag::default());
     query.max_trace_duration = engine.block_finder().max_trace_duration();
+    query.arrivals = Some(engine.arrival_index());
     query.adjacency = engine.block_finder().adjacency();
     query.rollups = uses_rollups.then(|| engine.rollups().clone());
     let parts: Vec<_> = execute::start_local(query).unwrap().try_collect().await.unwrap();
