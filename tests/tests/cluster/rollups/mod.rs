@@ -93,9 +93,8 @@ impl<'s> RollupNodes<'s> {
             workload::send(self.insert, &batch.on_time);
             self.wait_for_rollups();
             comparison.run(self.select);
-            for query in [TestQuery::by_operation(), TestQuery::ServiceGraph] {
-                assert_eq!(query.rows_from_rollups(self.select, ReadMethod::Scan), 0, "{query:?}");
-            }
+            let rows_of_scan = TestQuery::by_operation().rows_from_rollups(self.select, ReadMethod::Scan);
+            assert_eq!(rows_of_scan, 0);
 
             // Late spans are detected differently in memory and in blocks.
             workload::send(self.insert, &batch.late);
@@ -126,9 +125,10 @@ impl<'s> RollupNodes<'s> {
 
 /// True if queries take this many spans from rollups, and a corresponding number of calls.
 fn uses_rollups(select: &Client, spans: u64) -> bool {
-    let rows = |query: TestQuery| query.rows_from_rollups(select, ReadMethod::Rollups);
-    // A trace has four spans and three calls.
-    rows(TestQuery::by_operation()) >= spans && rows(TestQuery::ServiceGraph) >= spans * 3 / 4
+    let graph_rows = |method| TestQuery::ServiceGraph.rows_from_rollups(select, method);
+    // A trace has four spans and three calls. A scan of calls reads rollups too, but only to confirm sampling weights.
+    TestQuery::by_operation().rows_from_rollups(select, ReadMethod::Rollups) >= spans
+        && graph_rows(ReadMethod::Rollups) >= graph_rows(ReadMethod::Scan) + spans * 3 / 4
 }
 
 fn run_admin_command(select: &Server, arguments: &[&str]) {
