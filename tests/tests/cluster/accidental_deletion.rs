@@ -134,10 +134,9 @@ fn a_dry_run_counts_each_span_of_the_cluster_once() {
     cluster.storage[follower].kill();
     let estimate = effect(&cluster);
     assert!(estimate.contains("is an estimate because"), "{estimate}");
-    // Like other lists of names, the list of tenants works without the node for a client that shows the warning.
+    // Like other lists of names, the list of tenants works without the node.
     assert!(cluster.select[0].is_partial("/select/tenant_ids"));
-    let client = cluster.select[0].with_headers(&[("X-Accept-Caveats", "true")]);
-    assert_ne!(client.get_json("/select/tenant_ids"), json!([]));
+    assert_ne!(cluster.select[0].get_json("/select/tenant_ids"), json!([]));
 }
 
 #[test]

@@ -47,7 +47,7 @@ async fn tenant_ids(State(runner): State<Arc<QueryRunner>>, request: Request) ->
     };
     args.set_default("query", "*");
     let mut request = args.into_query_without_range()?;
-    request.result_kind = ResultKind::PlainList;
+    request.result_kind = ResultKind::Traces;
     let to_time = |nanos| UnixNanos(u64::try_from(nanos).unwrap_or(0));
     let range = TimeRange::new(
         to_time(request.window.start),
