@@ -6,7 +6,7 @@ use super::tenant_messages::{tenants_from_proto, tenants_to_proto};
 use common_cluster::{
     BoundTenantNames, ClusterId, ClusterMember, ClusterSettings, ClusterState, DownsamplingState, FeatureLevel,
     Incarnation, MemberSlowness, MemberState, NodeId, NodeOperation, Placement, PlacementEntry, ReaderAssignment,
-    RebalancingState, RemoteWriteLease, StaleMarker, TieringState, WriteBypass,
+    RebalancingState, RemoteWriteLease, StaleMarker, TieringState, VerificationState, WriteBypass,
 };
 use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
@@ -56,7 +56,7 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         members_key: _,
         erasures: _,
         backup_owner: _,
-        verification: _,
+        verification,
         losses: _,
         revoked_sessions,
         tenants,
@@ -105,6 +105,7 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         // Correcting a clock may have lowered `read_before` since the loss.
         bucket_only_before: bucket.bucket_only_before.min(bucket.read_before).0,
         readers: readers.current.iter().map(|node| node.0).collect(),
+        unverified_merges_from: verification.unverified_merges_from().map_or(0, |epoch| epoch.0.max(1)),
         revoked_sessions: (!revoked_sessions.is_empty()).then(|| revoked_sessions.as_ref().into()),
     }
 }
@@ -206,7 +207,10 @@ fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, Status> 
         members_key: None,
         erasures: Default::default(),
         backup_owner: Default::default(),
-        verification: Default::default(),
+        verification: VerificationState {
+            merged_from: Some(state.unverified_merges_from).filter(|epoch| *epoch > 0).map(Epoch),
+            ..VerificationState::default()
+        },
         losses: Default::default(),
         revoked_sessions: Arc::new(state.revoked_sessions.unwrap_or_default().into()),
         tenants: tenants_from_proto(&state.tenants).into(),
