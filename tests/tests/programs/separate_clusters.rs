@@ -18,7 +18,6 @@ fn insert_and_select_nodes_warn_that_they_use_only_one() {
         if matches!(binary, ServerBinary::Select) {
             let response = tests::http::client()
                 .get(node.url("/select/jaeger/api/services"))
-                .header("X-Accept-Caveats", "true")
                 .send()
                 .unwrap();
             assert!(

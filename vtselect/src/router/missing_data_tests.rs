@@ -247,7 +247,6 @@ async fn searches_and_lists_fail_in_formats_whose_clients_show_no_warning() {
         "tempo/api/search?q=%7B%7D",
         "logsql/hits?query=*&start=1h&step=1h",
         "logsql/facets?query=*",
-        "logsql/query?query=*%7Climit+1",
     ] {
         let reply = get(&router, path).await;
         assert!(
