@@ -11,10 +11,12 @@
 //! | [`node_latency`] | The latency of storage nodes, and reports of outliers |
 //! | [`api`] | Request and response types of the HTTP API, which `vtctl` also uses; the source of `/openapi.json` |
 //! | [`running_queries`] | The registry through which queries are listed and cancelled |
+//! | [`checkpoint_file`] | The state of remote write in a data directory |
 
 pub mod access;
 pub mod api;
 pub mod audit;
+pub mod checkpoint_file;
 pub mod http;
 pub mod http_client;
 pub mod node_latency;

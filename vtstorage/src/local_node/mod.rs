@@ -1,7 +1,6 @@
 //! The API of this storage node for other nodes. It combines the engine, the stored hints and the cluster membership
 //! behind one interface.
 
-mod checkpoint;
 mod held_extent;
 mod hint_recipients;
 mod notices;
@@ -13,7 +12,6 @@ use crate::lifecycle::{EpochTracker, EpochWriteGuard, ErasureService, LifecycleS
 use crate::server::StorageServiceHost;
 use crate::transfer::{ClientWriteCounter, PeerLookup, ReplicaGcProgress, serve_pull};
 use bytes::Bytes;
-use checkpoint::CheckpointFile;
 use common_cluster::{
     ClusterCommand, ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice,
     MemberState, NodeId, NodeOperation, NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode,
@@ -24,6 +22,7 @@ use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
 use common_plan::contract::{QueryContext, QueryError, WriteError};
 use common_plan::wire::WireSchema;
+use common_server::checkpoint_file::CheckpointFile;
 use common_server::rpc::{NodeHandshake, PROTOCOL_VERSION};
 use futures::{StreamExt, TryFutureExt, TryStreamExt};
 use held_extent::{check_extent_held, fail_pull_unless_held, may_serve};

@@ -4,44 +4,35 @@
 use super::counters::CounterCheckpoint;
 use super::error::RemoteWriteError;
 use bytes::Bytes;
-use common_base::atomic_file;
 use common_cluster::{ClusterView, StorageNode};
 use common_plan::contract::WriteError;
+use common_server::checkpoint_file::CheckpointFile;
 use futures::future::join_all;
 use metrics::counter;
 use std::io::{self, Read as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Timeout of a request to a storage node.
 const RPC_TIMEOUT: Duration = Duration::from_secs(10);
 
-const FILE_NAME: &str = "remote-write-checkpoint";
-
 #[derive(Clone)]
 pub(crate) enum CheckpointStore {
-    File(PathBuf),
+    File(CheckpointFile),
     /// Every storage node has a copy.
     Cluster(Arc<dyn ClusterView>),
 }
 
 impl CheckpointStore {
     pub(crate) fn in_directory(directory: &Path) -> Self {
-        Self::File(directory.join(FILE_NAME))
+        Self::File(CheckpointFile::new(directory))
     }
 
     /// Returns the latest checkpoint, if there is an intact one.
     pub(super) async fn load(&self) -> Result<Option<CounterCheckpoint>, RemoteWriteError> {
         let copies = match self {
-            Self::File(path) => match std::fs::read(path) {
-                Ok(bytes) => vec![Bytes::from(bytes)],
-                Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-                Err(error) => {
-                    let path = path.clone();
-                    return Err(RemoteWriteError::Io { path, error });
-                }
-            },
+            Self::File(file) => vec![file.load().await.map_err(RemoteWriteError::Checkpoint)?],
             Self::Cluster(view) => call_all(view, |node| async move { node.load_checkpoint().await }).await?,
         };
         let checkpoints = copies.iter().filter(|copy| !copy.is_empty()).filter_map(|copy| {
@@ -63,7 +54,7 @@ impl CheckpointStore {
     async fn try_store(&self, checkpoint: &CounterCheckpoint) -> io::Result<()> {
         let bytes = encode(checkpoint)?;
         match self {
-            Self::File(path) => atomic_file::write(path, &bytes),
+            Self::File(file) => file.store(bytes).await.map_err(io::Error::other),
             Self::Cluster(view) => {
                 let store = |node: Arc<dyn StorageNode>| {
                     let bytes = bytes.clone();

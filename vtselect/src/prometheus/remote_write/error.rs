@@ -29,7 +29,7 @@ pub(super) enum RemoteWriteError {
     Compression(#[from] snap::Error),
     #[error("{}: {error}", .path.display())]
     Io { path: PathBuf, error: io::Error },
-    #[error("the checkpoint on the storage nodes: {0}")]
+    #[error("the checkpoint of the counters: {0}")]
     Checkpoint(WriteError),
     #[error("{rule}: {error}")]
     Query { rule: String, error: PromApiError },

@@ -1,5 +1,5 @@
-//! This node's copy of the remote write checkpoint. It changes every interval and grows with the number of series, so
-//! it is not part of the Raft state.
+//! The remote write checkpoint in a data directory. It changes every interval and grows with the number of series, so it
+//! is not part of the Raft state. A standalone store that becomes a cluster node keeps its file.
 
 use bytes::Bytes;
 use common_base::atomic_file;
@@ -7,21 +7,27 @@ use common_plan::contract::WriteError;
 use std::io;
 use std::path::{Path, PathBuf};
 
-const FILE_NAME: &str = "remote-write-checkpoint";
-
-pub(super) struct CheckpointFile(PathBuf);
+#[derive(Clone, Debug)]
+pub struct CheckpointFile(PathBuf);
 
 impl CheckpointFile {
-    pub(super) fn new(directory: &Path) -> Self {
-        Self(directory.join(FILE_NAME))
+    pub const NAME: &str = "remote-write-checkpoint";
+
+    pub fn new(directory: &Path) -> Self {
+        Self(directory.join(Self::NAME))
     }
 
-    pub(super) async fn store(&self, checkpoint: Bytes) -> Result<(), WriteError> {
+    /// # Errors
+    /// Fails on a disk error.
+    pub async fn store(&self, checkpoint: Bytes) -> Result<(), WriteError> {
         self.access(move |path| atomic_file::write(path, &checkpoint)).await
     }
 
     /// Returns no bytes if there is no checkpoint.
-    pub(super) async fn load(&self) -> Result<Bytes, WriteError> {
+    ///
+    /// # Errors
+    /// Fails on a disk error.
+    pub async fn load(&self) -> Result<Bytes, WriteError> {
         let read = |path: &Path| match std::fs::read(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
             read => read,
@@ -36,7 +42,7 @@ impl CheckpointFile {
         let path = self.0.clone();
         let result = tokio::task::spawn_blocking(move || operation(&path)).await;
         let result = result.unwrap_or_else(|error| Err(error.into()));
-        result.map_err(|error| WriteError::Unavailable(format!("{FILE_NAME}: {error}")))
+        result.map_err(|error| WriteError::Unavailable(format!("{}: {error}", self.0.display())))
     }
 }
 
