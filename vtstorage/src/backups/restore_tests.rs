@@ -134,9 +134,12 @@ async fn an_unused_store_is_replaced_and_only_changed_flags_are_reported() {
     let target = tempfile::tempdir().unwrap();
     let path = target.path();
     NodeFlags::default().assert_starts(path, 0, &[]).await;
+    let checkpoint = path.join(common_server::checkpoint_file::CheckpointFile::NAME);
+    fs::write(&checkpoint, "counted no spans").unwrap();
     original.flags("misspelled").start(path).await.unwrap_err();
     assert!(path.join("data/CURRENT").exists(), "a failed restore deletes nothing");
     let first = original.flags("latest").assert_starts(path, 4_000, &[]).await;
+    assert!(!checkpoint.exists(), "the restored spans would count as late ones");
     let summary = first.summary.as_ref().unwrap();
     assert!(
         summary.starts_with("restored 4000 of 4000 spans from node 0 of backup monday"),

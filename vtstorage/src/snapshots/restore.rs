@@ -4,6 +4,7 @@ use super::{
     DATA_DIR, MANIFEST_FILE, META_DIR, RESTORED_ERASURES_DIR, RestoreRecord, RestoredErasures, STORE_NAME_FILE,
     SnapshotManifest,
 };
+use common_server::checkpoint_file::CheckpointFile;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -121,13 +122,12 @@ impl StagedRestore {
     /// After a crash, the node has its previous store, the restored one, or none, and then restores again.
     fn commit(&self, restoring: &Path) -> io::Result<()> {
         if self.replaces_unused_store {
+            // It records days without spans, so remote write would count all restored spans again, as late ones.
+            remove_if_exists(&self.path.join(CheckpointFile::NAME))?;
             fs::rename(self.path.join(DATA_DIR), restoring.join(REPLACED_DIR))?;
         }
         // A restored store never takes the name of the directory's previous store.
-        let store_name = self.path.join(STORE_NAME_FILE);
-        if store_name.try_exists()? {
-            fs::remove_file(store_name)?;
-        }
+        remove_if_exists(&self.path.join(STORE_NAME_FILE))?;
         File::open(&self.path)?.sync_all()?;
         move_into_place(restoring, &self.path)
     }
@@ -174,6 +174,13 @@ fn reset_staging_dir(path: &Path) -> io::Result<PathBuf> {
     }
     fs::create_dir_all(&restoring)?;
     Ok(restoring)
+}
+
+fn remove_if_exists(file: &Path) -> io::Result<()> {
+    if file.try_exists()? {
+        fs::remove_file(file)?;
+    }
+    Ok(())
 }
 
 fn error_with_path(path: &Path, error: &io::Error) -> io::Error {
