@@ -46,6 +46,7 @@ fn differing_entries<T: Debug>(results: [Vec<(String, T)>; 2], is_equal: impl Fn
 
 fn is_equivalent(states: (&State, &State)) -> bool {
     match states {
+        (actual, expected) if actual == expected => true,
         (State::Quantile(actual), State::Quantile(expected)) => {
             let is_close = |fraction: f64| {
                 let [actual, expected] = [actual, expected].map(|state| state.text(fraction).parse().unwrap_or(0.0f64));
@@ -54,6 +55,6 @@ fn is_equivalent(states: (&State, &State)) -> bool {
             actual.count() == expected.count() && [0.0, 0.5, 0.95, 1.0].into_iter().all(is_close)
         }
         (State::Extreme(actual), State::Extreme(expected)) => actual.text() == expected.text(),
-        (actual, expected) => actual == expected,
+        _ => false,
     }
 }

@@ -5,8 +5,8 @@
 //! The engines, the cluster's state machine, its planners and the source of a select node are the production code. The
 //! steps take the place of timers, Raft and the network, and each ends before the next begins.
 //!
-//! `VT_HISTORY_SEEDS=n` runs the seeds from 1 to n, and `VT_HISTORY_SEED=n` runs one. A failure prints the seed and its
-//! steps.
+//! `VT_HISTORY_SEEDS=n` runs the seeds from 1 to n, `VT_HISTORY_SEEDS=m-n` those from m to n, and `VT_HISTORY_SEED=n` runs
+//! one. Each core runs one seed at a time. A failure prints the seed and its steps.
 
 mod comparison;
 mod deployment;
@@ -21,23 +21,29 @@ mod traffic;
 use common_model::threshold::shrink_thresholds;
 use history::History;
 use parking_lot::Mutex;
-use std::thread;
+use std::ops::RangeInclusive;
+use std::{env, thread};
 
 /// One in a cluster and one on a single node.
-const DEFAULT_SEEDS: u64 = 2;
+const DEFAULT_SEEDS: RangeInclusive<u64> = 1..=2;
 
-fn env_number(name: &str) -> Option<u64> {
-    let text = std::env::var(name).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number")))
+fn selected_seeds() -> RangeInclusive<u64> {
+    let number = |text: &str| text.parse::<u64>().unwrap_or_else(|_| panic!("{text:?} is not a seed"));
+    if let Ok(seed) = env::var("VT_HISTORY_SEED") {
+        return number(&seed)..=number(&seed);
+    }
+    let Ok(range) = env::var("VT_HISTORY_SEEDS") else {
+        return DEFAULT_SEEDS;
+    };
+    let (first, last) = range.split_once('-').unwrap_or(("1", range.as_str()));
+    assert!(number(first) <= number(last), "VT_HISTORY_SEEDS={range} has no seeds");
+    number(first)..=number(last)
 }
 
 #[test]
 fn no_history_changes_a_result() {
     shrink_thresholds();
-    let seeds = Mutex::new(match env_number("VT_HISTORY_SEED") {
-        Some(seed) => seed..=seed,
-        None => 1..=env_number("VT_HISTORY_SEEDS").unwrap_or(DEFAULT_SEEDS),
-    });
+    let seeds = Mutex::new(selected_seeds());
     let next_seed = || seeds.lock().next();
     let failed = Mutex::new(Vec::new());
     thread::scope(|scope| {

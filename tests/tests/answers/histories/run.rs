@@ -8,6 +8,7 @@ use super::plans;
 use super::traffic::Traffic;
 use common_cluster::NodeId;
 use common_memory_store::{evaluate_plan, spans_within_horizon};
+use common_model::date::Date;
 use common_model::span::Span;
 use common_model::span::dedup::deduplicate;
 use common_plan::contract::{QueryContext, collect};
@@ -30,6 +31,10 @@ struct Run {
     random: Random,
     /// All spans that have arrived, also those in the trash.
     stored: Vec<Span>,
+    /// Those of `stored` that are not in the trash.
+    visible: Vec<Span>,
+    /// The results of the reference implementation since `visible` last changed. Most steps do not change it.
+    expected: Vec<(QueryPlan, QueryResult)>,
 }
 
 /// # Panics
@@ -72,6 +77,8 @@ impl Run {
             traffic: Traffic::new(random.next_u64(), start),
             random,
             stored: Vec::new(),
+            visible: Vec::new(),
+            expected: Vec::new(),
         }
     }
 
@@ -90,9 +97,9 @@ impl Run {
             Step::Restart { node } => deployment.restart(deployment.nth_node(node)),
             Step::Trash { earlier_days } => {
                 let day = self.traffic.now().day().saturating_sub(earlier_days);
-                deployment.retain_from(day).await;
+                self.retain_from(day).await;
             }
-            Step::Restore => deployment.retain_from(FIRST_DAY).await,
+            Step::Restore => self.retain_from(FIRST_DAY).await,
             Step::Cluster(step) => deployment.run_cluster_step(step).await,
         }
         if let Step::Traffic(_) | Step::Wait { .. } | Step::Retry { .. } | Step::Update { .. } = step {
@@ -106,11 +113,25 @@ impl Run {
         for request in arrivals.chunks(*self.random.pick(&[40, 1_000])) {
             self.deployment.write(request).await;
         }
-        self.stored.extend(arrivals);
-        self.stored = deduplicate(std::mem::take(&mut self.stored));
+        if !arrivals.is_empty() {
+            self.stored.extend(arrivals);
+            self.stored = deduplicate(std::mem::take(&mut self.stored));
+            self.update_visible();
+        }
     }
 
-    async fn expect_rollups(&self) {
+    async fn retain_from(&mut self, day: Date) {
+        self.deployment.retain_from(day).await;
+        self.update_visible();
+    }
+
+    fn update_visible(&mut self) {
+        let is_visible = |span: &&Span| span.start.day() >= self.deployment.first_day;
+        self.visible = self.stored.iter().filter(is_visible).cloned().collect();
+        self.expected.clear();
+    }
+
+    async fn expect_rollups(&mut self) {
         for plan in [plans::spans_by_service(), plans::graph(ServiceGraphQuery::summary())] {
             assert!(self.compare(&plan, None).await > 0, "no rollup serves {plan:?}");
         }
@@ -127,12 +148,12 @@ impl Run {
     }
 
     /// Returns the number of spans or calls that came from rollups.
-    async fn compare(&self, plan: &QueryPlan, stale: Option<NodeId>) -> u64 {
+    async fn compare(&mut self, plan: &QueryPlan, stale: Option<NodeId>) -> u64 {
         let context = QueryContext::unlimited();
         let actual = collect(&*self.deployment.source(stale), plan.clone(), context.clone()).await;
         let actual = actual.unwrap_or_else(|error| panic!("{error}: {plan:?}, stale node: {stale:?}"));
         let rollup_rows = context.rollup_rows().read();
-        let differences = differences(&actual, &self.expected(plan));
+        let differences = differences(&actual, self.expected(plan));
         assert!(
             differences.is_empty(),
             "{} differences with {rollup_rows} rows from rollups in {plan:?}, stale node: {stale:?}, caveats: {:?}\n{}",
@@ -143,15 +164,24 @@ impl Run {
         rollup_rows
     }
 
+    fn expected(&mut self, plan: &QueryPlan) -> &QueryResult {
+        let known = self.expected.iter().position(|(known, _)| known == plan);
+        let index = known.unwrap_or(self.expected.len());
+        if known.is_none() {
+            let result = self.evaluate(plan);
+            self.expected.push((plan.clone(), result));
+        }
+        &self.expected[index].1
+    }
+
     /// Returns the result of a `MemoryStore` with the visible spans and with the limits of the deployment.
-    fn expected(&self, plan: &QueryPlan) -> QueryResult {
-        let mut spans = self.stored.clone();
-        spans.retain(|span| span.start.day() >= self.deployment.first_day);
+    fn evaluate(&self, plan: &QueryPlan) -> QueryResult {
+        let evaluate = |spans: &[Span]| evaluate_plan(plan, spans, &QueryContext::unlimited()).unwrap();
         let hours = self.deployment.settings.max_trace_hours;
         if hours > 0 && matches!(plan.shape, QueryShape::Summaries(_) | QueryShape::SpanGroups(_)) {
             let horizon = TraceHorizon::new(plan.range, Duration::from_hours(hours));
-            spans = spans_within_horizon(&spans, horizon);
+            return evaluate(&spans_within_horizon(&self.visible, horizon));
         }
-        evaluate_plan(plan, &spans, &QueryContext::unlimited()).unwrap()
+        evaluate(&self.visible)
     }
 }
