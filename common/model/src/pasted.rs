@@ -91,6 +91,11 @@ pub trait PastedId: FromStr + Display {
         }
         Ok(id)
     }
+
+    /// True if `text` has the digits of neither 64 nor 128 bits. It then lacks either its leading zeros or its end.
+    fn may_be_cut_off(text: &str) -> bool {
+        extract_digits(text, Self::DIGITS).is_some_and(|digits| !matches!(digits.len(), SPAN_DIGITS | TRACE_DIGITS))
+    }
 }
 
 impl PastedId for TraceId {

@@ -44,6 +44,32 @@ fn erase_command<'w>(extra_arguments: &[&'w str]) -> Vec<&'w str> {
 }
 
 #[test]
+fn trace_ids_select_only_what_the_other_arguments_leave() {
+    let server = ServerOptions::default().start();
+    let start = now();
+    send(&server, 1, start);
+    send(&server, 2, start);
+    let erase = |arguments: &str| run_vtctl_ok(&server, &arguments.split(' ').collect::<Vec<_>>());
+    let cut_off = erase(&format!("erase traces --trace {}", "a".repeat(31)));
+    assert!(cut_off.contains("may be cut off"), "{cut_off}");
+    let later = erase(&format!("erase traces --trace {:032x} --start {}", 1, start + DAY));
+    assert!(
+        later.contains("No stored data matches") && !later.contains("cut off"),
+        "{later}"
+    );
+
+    let erased = erase("erase attribute mail --trace 1 --count 1 --yes");
+    assert!(!erased.contains("cut off"), "{erased}");
+    let (_, rows) = server.get("/select/logsql/query?query=*");
+    assert_eq!(
+        (rows.matches("ann@").count(), span_kinds(&server).as_str()),
+        (1, "2233")
+    );
+    erase("erase spans --trace 2 --count 2 --yes");
+    assert_eq!(span_kinds(&server), "23");
+}
+
+#[test]
 fn erasure_requires_the_exact_count_and_spans_can_be_restored_from_the_saved_file() {
     let mut server = ServerOptions::default().start();
     let folder = tempfile::tempdir().unwrap();

@@ -59,8 +59,8 @@ impl EraseApi {
         let require_complete = |gap: Option<String>| match gap.filter(|_| is_search) {
             None => Ok(()),
             Some(gap) => Err(unavailable(format!(
-                "nothing was erased, because the filter cannot read all data: {gap}. Repeat this later, or erase by \
-                 trace id"
+                "nothing was erased, because the filter cannot read all data: {gap}. Repeat this later, or erase \
+                 whole traces by trace id, without a time range"
             ))),
         };
         require_complete(scope.first_failure())?;

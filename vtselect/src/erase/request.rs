@@ -7,12 +7,12 @@ use axum::extract::Request;
 use axum::http::request::Parts;
 use common_model::erasure::{AttributeOwner, ErasureTarget, sha256};
 use common_model::ids::{TenantId, TraceId};
-use common_model::pasted::PastedId as _;
+use common_model::pasted::{PastedId as _, trim_pasted};
 use common_model::span::SERVICE_NAME;
 use common_model::span::weight::WEIGHT_KEY;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::SpanSource;
-use common_plan::query::scalar::{TimeArgument, TimeError, TimeRole};
+use common_plan::query::scalar::{TimeArgument, TimeError, TimeRole, check_end_date, format_rfc3339_seconds};
 use common_server::access::{Permission, Principal};
 use common_server::audit::AuditContext;
 use common_server::running_queries::QueryCaller;
@@ -25,6 +25,8 @@ use vtselect_runner::query::{ParamError, QueryRequest, ResultKind};
 const MAX_FORM_BYTES: usize = 1 << 20;
 /// Maximum length of a reason or an attribute key. Every node stores both in its state.
 const MAX_STRING_BYTES: usize = 200;
+const TIME_FORMS: &str =
+    "an absolute time such as 2026-12-20T08:00:00Z, a date such as 2026-12-20, or a Unix timestamp such as 1797753600";
 
 /// Parameters that describe what to erase.
 const FILTER_PARAMS: [&str; 9] = [
@@ -45,7 +47,7 @@ pub(super) struct ErasureForm {
     q: Option<String>,
     /// A LogsQL filter without pipes.
     query: Option<String>,
-    /// Comma-separated trace ids. Only valid with `what=traces`, and without `start` and `end`.
+    /// Comma-separated trace ids. With `what=traces` and no time range, they are erased even if they are not found.
     trace_id: Option<String>,
     /// The earliest start time of matching spans: a date, RFC 3339 or Unix seconds. Default: all data, including
     /// the trash.
@@ -115,6 +117,7 @@ pub(super) struct ErasureCaller {
 pub(super) enum ErasureFilter {
     TraceQl(String),
     LogsQl(String),
+    /// Whole traces, whether or not they are stored.
     Ids(Vec<TraceId>),
 }
 
@@ -123,6 +126,8 @@ pub(super) enum ErasureFilter {
 pub(super) struct ErasureParams {
     pub(super) filter: ErasureFilter,
     pub(super) filter_sha256: String,
+    /// The named traces whose id may be cut off, with the id as it was given.
+    pub(super) short_ids: Vec<(TraceId, String)>,
     pub(super) range: TimeRange,
     pub(super) target: ErasureTarget,
     pub(super) reason: String,
@@ -203,7 +208,7 @@ fn parse_strict(form: &str, extra_params: &[&'static str]) -> Result<UrlParams, 
 
 impl ErasureParams {
     fn parse(params: &UrlParams) -> Result<Self, ParamError> {
-        let (filter, text) = match (params.get("q"), params.get("query"), params.get("trace_id")) {
+        let (mut filter, text) = match (params.get("q"), params.get("query"), params.get("trace_id")) {
             (Some(text), None, None) => (ErasureFilter::TraceQl(text.to_owned()), text),
             (None, Some(text), None) => (ErasureFilter::LogsQl(text.to_owned()), text),
             (None, None, Some(text)) => (ErasureFilter::Ids(parse_trace_ids(text)?), text),
@@ -216,14 +221,17 @@ impl ErasureParams {
         let range = parse_range(params)?;
         let target = parse_target(params)?;
         validate_target(&target)?;
-        if matches!(filter, ErasureFilter::Ids(_)) && (target != ErasureTarget::Traces || range != TimeRange::ALL) {
-            return Err(ParamError::InvalidCombination(
-                "trace_id selects whole traces: use it with what=traces, and without start and end",
-            ));
+        // Anything less than whole traces needs a search for the spans.
+        if let ErasureFilter::Ids(ids) = &filter
+            && (target != ErasureTarget::Traces || range != TimeRange::ALL)
+        {
+            let ids: Vec<String> = ids.iter().map(|id| format!("\"{id}\"")).collect();
+            filter = ErasureFilter::LogsQl(format!("trace_id:in({})", ids.join(",")));
         }
         Ok(Self {
             filter,
             filter_sha256: sha256(text.as_bytes()),
+            short_ids: find_short_ids(params.get("trace_id").unwrap_or_default()),
             range,
             target,
             reason: parse_reason(params.get("reason").unwrap_or_default())?,
@@ -232,9 +240,22 @@ impl ErasureParams {
 }
 
 fn parse_trace_ids(text: &str) -> Result<Vec<TraceId>, ParamError> {
+    if text.split(',').any(|id| trim_pasted(id).is_empty()) {
+        return Err(ParamError::invalid(
+            "trace_id",
+            "has an empty entry, which may be an unset variable: add the missing id, or remove the extra comma",
+        ));
+    }
     let ids = text.split(',').map(TraceId::from_pasted_in_filter);
     ids.collect::<Result<_, _>>()
         .map_err(|error| ParamError::unparsable("trace_id", error))
+}
+
+fn find_short_ids(text: &str) -> Vec<(TraceId, String)> {
+    text.split(',')
+        .filter(|id| TraceId::may_be_cut_off(id))
+        .filter_map(|id| Some((TraceId::from_pasted(id).ok()?, trim_pasted(id).to_owned())))
+        .collect()
 }
 
 fn parse_range(params: &UrlParams) -> Result<TimeRange, ParamError> {
@@ -242,15 +263,13 @@ fn parse_range(params: &UrlParams) -> Result<TimeRange, ParamError> {
     let start = parse_absolute_time(params, "start")?.map_or(TimeRange::ALL.start, resolve);
     let end_argument = parse_absolute_time(params, "end")?;
     let end = end_argument.map_or(TimeRange::ALL.end, resolve);
+    check_end_date(start, params.get("end")).map_err(|error| ParamError::unparsable("end", error))?;
     if end < start {
         return Err(ParamError::InvalidCombination("end is before start"));
     }
     // A date could mean the start or the end of its day. Excluding the day erases less, and selects the same spans as an
     // export with the same dates.
     match end_argument {
-        Some(TimeArgument::Date(_)) if end == start => Err(ParamError::InvalidCombination(
-            "the time range is empty, because a date as end excludes that day: to include it, specify the next day",
-        )),
         Some(TimeArgument::Date(_)) => Ok(TimeRange::new(start, UnixNanos(end.0 - 1))),
         _ => Ok(TimeRange::new(start, end)),
     }
@@ -268,6 +287,13 @@ fn parse_absolute_time(params: &UrlParams, name: &'static str) -> Result<Option<
         )),
         Ok(time) => Ok(Some(time)),
         Err(TimeError::Implausible { nanos: 0, .. }) if name == "start" => Ok(None),
+        // The general messages also suggest a relative time.
+        Err(TimeError::Implausible { text, nanos }) => {
+            let time = format_rfc3339_seconds(nanos);
+            let reason = format!("{text:?} means {time}, which is not a plausible time here; expected {TIME_FORMS}");
+            Err(ParamError::unparsable(name, reason))
+        }
+        Err(TimeError::UnknownForm(text)) => Err(ParamError::unexpected(name, TIME_FORMS, &text)),
         Err(error) => Err(ParamError::unparsable(name, error)),
     }
 }
@@ -394,9 +420,8 @@ mod tests {
             ("what=attribute&q={}", "key"),
             ("what=attribute&q={}&key=a&level=trace", "level must be"),
             ("what=attribute&q={}&key=service.name&level=resource", "erase the spans"),
-            ("what=spans&trace_id=ab", "whole traces"),
-            ("what=traces&trace_id=ab&start=1700000000", "whole traces"),
-            ("what=traces&trace_id=ab,", "trace_id:"),
+            ("what=traces&q={}&start=yesterday", "start must be an absolute time"),
+            ("what=traces&trace_id=ab,", "remove the extra comma"),
         ] {
             let message = parse_strict(form, &[])
                 .and_then(|params| ErasureParams::parse(&params))

@@ -8,6 +8,7 @@ use super::{EraseApi, ErasureApiError};
 use bytes::Bytes;
 use common_model::date::Date;
 use common_model::erasure::{ErasureList, ErasureTarget, ErasureVerdict, ListedSpan, sha256};
+use common_model::ids::TraceId;
 use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::{QueryPlan, RankedTrace};
@@ -83,6 +84,9 @@ impl EraseApi {
             .select(caller, stored_matches, SelectionMode::CountOnly, hash)
             .await?;
 
+        let mut warnings = matches.warnings;
+        warnings.extend(cut_off_warning(&params.short_ids, &stored.list));
+
         let mut list = stored.list.clone();
         if params.target == ErasureTarget::Traces {
             list.extend(&matches.list);
@@ -99,7 +103,7 @@ impl EraseApi {
             stored,
             stored_sha256,
             list: Arc::new(list),
-            warnings: matches.warnings,
+            warnings,
         })
     }
 
@@ -132,6 +136,21 @@ impl EraseApi {
         session.mark_completed();
         Ok(finished)
     }
+}
+
+/// An id that was cut off matches nothing, which must not look like data that is already erased.
+fn cut_off_warning(short_ids: &[(TraceId, String)], stored: &ErasureList) -> Option<String> {
+    let found: BTreeSet<TraceId> = stored.traces().into_iter().collect();
+    let mut missing = short_ids.iter().filter(|(id, _)| !found.contains(id));
+    let (_, first) = missing.next()?;
+    let others = match missing.count() {
+        0 => String::new(),
+        count => format!(". This also applies to {count} more of the ids"),
+    };
+    Some(format!(
+        "the trace id {first:?} may be cut off: it has neither 16 nor 32 digits, and matches nothing in this \
+         deployment{others}"
+    ))
 }
 
 impl ErasureSelection {

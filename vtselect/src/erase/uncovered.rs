@@ -110,10 +110,11 @@ fn archive_matches(
         commands = commands_by_id(deployment, &data.list, data.reason);
     }
     // The archive may have matches that the list lacks.
-    if let Some(form) = data
-        .form
-        .filter(|form| count.is_none() && form.get("trace_id").is_none())
-    {
+    let names_whole_traces = |form: &UrlParams| {
+        let has_range = form.get("start").or(form.get("end")).is_some();
+        form.get("trace_id").is_some() && form.get("what") == Some("traces") && !has_range
+    };
+    if let Some(form) = data.form.filter(|form| count.is_none() && !names_whole_traces(form)) {
         commands.push(dry_run_command(deployment, form));
     }
     ArchiveMatches {

@@ -50,6 +50,8 @@ pub enum TimeError {
     UnknownForm(String),
     #[error("{text:?} means {}, which is not a plausible time here; expected {FORMS}", format_rfc3339_seconds(*.nanos))]
     Implausible { text: String, nanos: i64 },
+    #[error("the time range is empty, because a date as end excludes that day: to include it, specify the next day")]
+    EndDateExcludesStart,
 }
 
 impl TimeArgument {
@@ -96,6 +98,14 @@ impl TimeRole {
             Self::Exact => false,
         };
         is_unbounded || (EARLIEST_PLAUSIBLE..=LATEST_PLAUSIBLE).contains(&nanos)
+    }
+}
+
+/// Rejects a date as `end` if the range starts on that day. The user means the whole day, but would get none of it.
+pub fn check_end_date(start: UnixNanos, end: Option<&str>) -> Result<(), TimeError> {
+    match end.map(|text| TimeArgument::parse(text, TimeRole::End)) {
+        Some(Ok(TimeArgument::Date(date))) if date == start.day() => Err(TimeError::EndDateExcludesStart),
+        _ => Ok(()),
     }
 }
 
@@ -241,6 +251,19 @@ mod tests {
                 let expected = (role == valid_role).then_some(UnixNanos(nanos));
                 assert_eq!(read(text, role).ok(), expected, "{text} as {role:?}");
             }
+        }
+    }
+
+    #[test]
+    fn a_date_cannot_end_a_range_that_starts_on_that_day() {
+        for (start, end, is_valid) in [
+            ("2027-01-15", "2027-01-15", false),
+            ("2027-01-15T08:00:00Z", "2027-01-15", false),
+            ("2027-01-15", "2027-01-16", true),
+            ("2027-01-15", "2027-01-15T00:00:00Z", true),
+        ] {
+            let result = check_end_date(read(start, Start).unwrap(), Some(end));
+            assert_eq!(result.is_ok(), is_valid, "{start} to {end}");
         }
     }
 
