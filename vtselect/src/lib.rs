@@ -17,6 +17,7 @@ mod http_client;
 pub mod jaeger;
 mod limit_caveat;
 pub mod logsql;
+mod lookback;
 mod mcp;
 pub mod node;
 mod notifier;

@@ -10,7 +10,7 @@ use vtselect_go_formats::duration;
 use vtselect_go_formats::go_bool;
 use vtselect_runner::http::UrlParams;
 
-fn parse_error(name: &str, reason: impl Display) -> JaegerApiError {
+pub(crate) fn parse_error(name: &str, reason: impl Display) -> JaegerApiError {
     JaegerApiError::bad_request(format!("unable to parse param '{name}': {reason}"))
 }
 
@@ -21,11 +21,6 @@ pub(crate) fn integer(params: &UrlParams, name: &str) -> Result<Option<i64>, Jae
         Ok(number) => Ok(Some(number)),
         Err(_) => Err(parse_error(name, format_args!("expected an integer, got {text:?}"))),
     }
-}
-
-/// Parses a non-negative integer. Negative values become 0.
-pub(crate) fn unsigned(params: &UrlParams, name: &str) -> Result<Option<u64>, JaegerApiError> {
-    Ok(integer(params, name)?.map(|number| u64::try_from(number).unwrap_or(0)))
 }
 
 /// Parses a time. Returns `None` if the parameter is missing or empty.

@@ -9,7 +9,7 @@ use super::tags::tag_filter;
 use common_model::ids::{TenantId, TraceId};
 use common_model::pasted::PastedId as _;
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::query::scalar::TimeRole;
+use common_plan::query::scalar::{TimeRole, check_end_date, parse_duration};
 use common_plan::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use vtselect_runner::http::UrlParams;
 
 /// Maximum number of traces that a search returns if `limit` is not given.
 pub(crate) const DEFAULT_LIMIT: usize = 100;
-/// How far back a search looks if `start` is not given.
+/// How far back a search looks if neither `start` nor `lookback` is given.
 const DEFAULT_LOOKBACK: Duration = Duration::from_secs(2 * 24 * 3600);
 /// Offset of the last nanosecond in a microsecond. `end` includes its entire microsecond, because responses have
 /// microsecond precision.
@@ -152,10 +152,34 @@ pub(crate) fn parse(
 }
 
 fn time_range(query: &UrlParams, now: UnixNanos) -> Result<TimeRange, JaegerApiError> {
-    let start = params::time(query, "start", TimeRole::Start, now)?.unwrap_or(now.saturating_sub(DEFAULT_LOOKBACK));
+    let start = params::time(query, "start", TimeRole::Start, now)?;
     let end = params::time(query, "end", TimeRole::End, now)?;
+    let start = match start {
+        // The Jaeger UI also sends the `lookback` from which it has computed the start.
+        Some(start) => start,
+        None => match lookback(query)? {
+            Some(lookback) => end.unwrap_or(now).min(now).saturating_sub(lookback),
+            None => now.saturating_sub(DEFAULT_LOOKBACK),
+        },
+    };
+    check_end_date(start, query.get("end")).map_err(|error| params::parse_error("end", error))?;
     let end = end.map_or(now, |end| UnixNanos(end.0.saturating_add(LAST_NANO_OF_MICROSECOND)));
     Ok(TimeRange::new(start, end))
+}
+
+/// Parses `lookback` as the Jaeger UI writes it. It needs a unit, because times are in microseconds here, and the
+/// `lookback` of other endpoints is in milliseconds.
+fn lookback(query: &UrlParams) -> Result<Option<Duration>, JaegerApiError> {
+    let Some(text) = query.get("lookback").filter(|text| *text != "custom") else {
+        return Ok(None);
+    };
+    match parse_duration(text.trim()) {
+        Some(nanos) if nanos > 0 => Ok(Some(Duration::from_nanos(nanos.cast_unsigned()))),
+        _ => Err(params::parse_error(
+            "lookback",
+            format_args!("expected a duration with a unit, such as 1h, got {text:?}"),
+        )),
+    }
 }
 
 /// Collects the tags from `tag=key:value`, then from `tags={"key":"value"}`. For duplicate keys, the last value wins.
@@ -253,6 +277,19 @@ mod tests {
     }
 
     #[test]
+    fn lookback_applies_unless_there_is_a_start() {
+        for (query, seconds) in [
+            ("lookback=1m", 999_999_940),
+            ("lookback=1m&end=999999000", 999_998_940),
+            ("lookback=1m&end=9999999999", 999_999_940),
+            ("lookback=1m&start=999990000", 999_990_000),
+            ("lookback=custom&start=999990000", 999_990_000),
+        ] {
+            assert_eq!(plan(query).range.start, UnixNanos::from_secs(seconds), "{query}");
+        }
+    }
+
+    #[test]
     fn all_conditions_apply_to_the_same_span() {
         let plan = plan(concat!(
             "service=shop&operation=GET+%2F&start=1000000000000010&end=1000000000000020",
@@ -306,6 +343,8 @@ mod tests {
         for (query, message) in [
             ("start=x", "unable to parse param 'start': expected a time"),
             ("end=3600", "not a plausible time"),
+            ("start=2001-09-08&end=2001-09-08", "the next day"),
+            ("lookback=banana", "unable to parse param 'lookback'"),
             (
                 "minDuration=5",
                 "unable to parse param 'minDuration': expected a duration",

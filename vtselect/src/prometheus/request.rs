@@ -5,7 +5,7 @@ use axum::extract::{FromRequest, Request};
 use axum::http::header::CONTENT_TYPE;
 use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::query::scalar::{TimeRole, parse_duration};
+use common_plan::query::scalar::{TimeRole, check_end_date, parse_duration};
 use common_server::http::victoriatraces::{RouteGroup, check_options};
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::tenant_from_headers;
@@ -74,6 +74,8 @@ impl PromApiRequest {
         let end = self.time("end", TimeRole::End, now)?.unwrap_or(now);
         let start = self.time("start", TimeRole::Start, now)?;
         let range = TimeRange::new(start.unwrap_or(end.saturating_sub(default_length)), end);
+        check_end_date(range.start, self.params.get("end"))
+            .map_err(|error| PromApiError::bad_request(error.to_string()))?;
         if range.is_empty() {
             return Err(PromApiError::bad_request("end is before start"));
         }

@@ -1,6 +1,7 @@
 //! Translates Zipkin search parameters to a query plan.
 
 use super::error::ZipkinApiError;
+use crate::lookback::parse_lookback;
 use crate::tag_match::tag_alternatives;
 use common_model::ids::{TenantId, TraceId};
 use common_model::pasted::PastedId as _;
@@ -64,15 +65,9 @@ pub(super) fn plan(
     })
 }
 
-/// Parses `endTs`, and `lookback`, which is in milliseconds.
+/// Parses `endTs` and `lookback`.
 pub(super) fn time_range(params: &UrlParams, now: UnixNanos) -> Result<TimeRange, ZipkinApiError> {
-    let lookback = parse_u64(params, "lookback")?;
-    if lookback == Some(0) {
-        return Err(ZipkinApiError::malformed(
-            "lookback",
-            "expected a number of milliseconds above 0",
-        ));
-    }
+    let lookback = parse_lookback(params).map_err(|error| ZipkinApiError::malformed("lookback", error))?;
     // Only a long lookback reaches the present from the far future.
     let role = lookback.map_or(TimeRole::Exact, |_| TimeRole::End);
     let end = match params.get("endTs") {

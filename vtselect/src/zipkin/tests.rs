@@ -270,10 +270,15 @@ async fn a_range_is_read_in_any_unit_and_cannot_be_empty() {
             "1767225660000000",
             "2026-01-01T00:01:00Z",
         ] {
-            let found = get_json(&format!("{path}?endTs={end}&lookback=60000")).await;
+            let found = get_json(&format!("{path}?endTs={end}&lookback=1m")).await;
             assert_eq!(found, expected, "{path} {end}");
         }
-        for params in ["endTs=0", "lookback=0", "endTs=9999999999999"] {
+        for params in [
+            "endTs=0",
+            "lookback=0",
+            "endTs=9999999999999",
+            "endTs=1767225660&lookback=60",
+        ] {
             assert_eq!(get(&format!("{path}?{params}")).await.0, 400, "{path} {params}");
         }
     }

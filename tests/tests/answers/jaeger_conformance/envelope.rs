@@ -75,7 +75,11 @@ fn failures(target: &JaegerTarget) {
         ("/api/traces?limit=0", 400, "limit"),
         ("/api/traces?traceID=xyz", 400, "cannot parse traceID"),
         ("/api/operations", 400, "parameter 'service' is required"),
-        ("/api/dependencies?lookback=1h", 400, "unable to parse param 'lookback'"),
+        (
+            "/api/dependencies?lookback=long",
+            400,
+            "unable to parse param 'lookback'",
+        ),
         ("/api/metrics/calls", 400, "service"),
         ("/api/metrics/latencies?service=a", 400, "quantile"),
         ("/api/metrics/latencies?service=a&quantile=95", 400, "from 0 to 1"),

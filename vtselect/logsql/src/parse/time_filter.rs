@@ -88,9 +88,9 @@ fn range(c: &mut LogsqlCursor<'_>) -> Result<(LogsqlTimeRange, String)> {
     let strict = (before || after) && !inclusive;
     if is_absolute(c) {
         let mark = c.mark();
-        let is_relative = c.is("now");
+        let is_instant = c.is("now") || is_unix_timestamp(c);
         let (time, text) = time(c)?;
-        if is_relative && !before && !after {
+        if is_instant && !before && !after {
             let reason = format!("expected a time range, found the timestamp '{text}'; write _time:>={text}");
             c.record_typo(mark, reason);
         }
@@ -154,11 +154,17 @@ fn bracketed(c: &mut LogsqlCursor<'_>) -> Result<(LogsqlTimeRange, String)> {
     ))
 }
 
-/// True at `now` or at a token that starts with a year.
+/// True at `now`, at a Unix timestamp, or at a token that starts with a year.
 fn is_absolute(c: &LogsqlCursor<'_>) -> bool {
     let text = c.token().text.as_bytes();
     let year = text.len() >= 4 && text.iter().take(4).all(u8::is_ascii_digit);
-    c.is("now") || year && text.get(4).is_none_or(|next| b"-+Zz".contains(next))
+    c.is("now") || is_unix_timestamp(c) || year && text.get(4).is_none_or(|next| b"-+Zz".contains(next))
+}
+
+/// A shorter number is a year, or a duration without its unit.
+fn is_unix_timestamp(c: &LogsqlCursor<'_>) -> bool {
+    let text = &c.token().text;
+    text.len() >= 9 && parse_unix_timestamp(text).is_some()
 }
 
 fn time(c: &mut LogsqlCursor<'_>) -> Result<(ParsedTime, String)> {

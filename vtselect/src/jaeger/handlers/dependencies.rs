@@ -5,6 +5,7 @@ use crate::jaeger::JaegerApi;
 use crate::jaeger::envelope::JaegerApiError;
 use crate::jaeger::params;
 use crate::jaeger::service::display_name;
+use crate::lookback::parse_lookback;
 use axum::extract::State;
 use axum::response::Response;
 use common_model::time::{TimeRange, UnixNanos};
@@ -20,17 +21,12 @@ use vtselect_runner::query::ResultKind;
 /// One day.
 const DEFAULT_LOOKBACK_MILLIS: u64 = 86_400_000;
 
-/// `lookback` is in milliseconds. If `service` is given, only the edges to and from it are returned.
+/// If `service` is given, only the edges to and from it are returned.
 pub(crate) async fn dependencies(
     State(api): State<Arc<JaegerApi>>,
     call: JaegerApiCall,
 ) -> Result<Response, JaegerApiError> {
-    let lookback = params::unsigned(&call.params, "lookback")?;
-    if lookback == Some(0) {
-        return Err(JaegerApiError::bad_request(
-            "unable to parse param 'lookback': expected a number of milliseconds above 0",
-        ));
-    }
+    let lookback = parse_lookback(&call.params).map_err(|error| params::parse_error("lookback", error))?;
     // Only a long lookback reaches the present from the far future.
     let role = lookback.map_or(TimeRole::Exact, |_| TimeRole::End);
     let now = UnixNanos::now();

@@ -7,6 +7,7 @@ use crate::jaeger::envelope::JaegerApiError;
 use crate::jaeger::params;
 use crate::jaeger::service;
 use crate::jaeger::tags::field_equals;
+use crate::lookback::parse_millis;
 use axum::extract::State;
 use axum::response::Response;
 use common_model::span::{SpanKind, StatusCode};
@@ -271,12 +272,13 @@ fn span_kind_filter(call: &JaegerApiCall) -> Result<SpanFilter, JaegerApiError> 
     Ok(SpanFilter::any(kinds.into_iter().map(kind_equals).collect()))
 }
 
-/// Parses the time windows of the chart. All durations are in milliseconds.
+/// Parses the time windows of the chart.
 fn parse_windows(call: &JaegerApiCall) -> Result<SlidingWindows, JaegerApiError> {
     let now = UnixNanos::now();
     let end = params::time(&call.params, "endTs", TimeRole::Exact, now)?.unwrap_or(now);
     let length = |name: &str, default: u64| -> Result<u64, JaegerApiError> {
-        let millis = params::unsigned(&call.params, name)?.filter(|millis| *millis > 0);
+        let millis = parse_millis(&call.params, name).map_err(|error| params::parse_error(name, error))?;
+        let millis = millis.filter(|millis| *millis > 0);
         Ok(UnixNanos::from_millis(millis.unwrap_or(default)).0)
     };
     let lookback = length("lookback", 3_600_000)?;

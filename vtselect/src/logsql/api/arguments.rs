@@ -7,7 +7,7 @@ use axum::http::header::CONTENT_TYPE;
 use common_model::ids::TenantId;
 use common_model::pasted::trim_pasted;
 use common_model::time::UnixNanos;
-use common_plan::query::scalar::{TimeArgument, TimeError, TimeRole};
+use common_plan::query::scalar::{DAY, TimeArgument, TimeError, TimeRole};
 use common_server::http::victoriatraces::{RouteGroup, check_options};
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::tenant_from_headers;
@@ -360,6 +360,14 @@ impl LogsqlArgs {
     pub(super) fn into_query_without_range(self) -> Result<LogsqlRequest, LogsqlApiError> {
         let start = self.get_time("start", TimeRole::Start)?;
         let end = self.get_time("end", TimeRole::End)?;
+        // Here a date is in the default time zone, and may also be a month or a year.
+        if let Some((from, text)) = start.zip(self.get("end").map(trim_pasted))
+            && let Some(period) = parse_time(text, self.now, self.zone_offset)
+            && period.last_ns.saturating_sub(period.ns) >= DAY - 1
+            && (period.ns..=period.last_ns).contains(&from)
+        {
+            return Err(LogsqlApiError::bad_request(TimeError::EndDateExcludesStart.to_string()));
+        }
         if let (Some(from), Some(to)) = (start, end)
             && to < from
         {

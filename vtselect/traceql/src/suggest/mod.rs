@@ -11,6 +11,8 @@ mod tests;
 
 use super::ast::TraceQlBody;
 use super::parse;
+use common_model::ids::TraceId;
+use common_model::pasted::PastedId as _;
 use lenient_lexer::{LenientToken, LenientTokenKind, tokenize};
 
 pub use conditions::suggest_attribute_name;
@@ -20,12 +22,23 @@ const MAX_INPUT_BYTES: usize = 4_000;
 
 /// Suggests a search or a metrics query, whichever `text` resembles.
 pub fn suggest_query(text: &str) -> Option<String> {
+    if let Some(id) = pasted_trace_id(text) {
+        return Some(format!("{{ trace:id = \"{id}\" }}"));
+    }
     let tokens = Some(text)
         .filter(|text| text.len() <= MAX_INPUT_BYTES)
         .and_then(tokenize)?;
     let parses = |suggestion: &String| suggestion != text && parse(suggestion).is_ok();
     let fixed = fix_in_place(text, &tokens).filter(parses);
     fixed.or_else(|| rebuild::rebuild_query(text, &tokens, false).filter(parses))
+}
+
+/// Returns the id if `text` is a trace id or a header with one. Short numbers and words in base64 could be anything.
+fn pasted_trace_id(text: &str) -> Option<String> {
+    let id = TraceId::from_pasted_in_filter(text).ok()?.to_string();
+    // The last group of a UUID.
+    let last_digits = id.get(20..)?;
+    text.to_ascii_lowercase().contains(last_digits).then_some(id)
 }
 
 /// Suggests a metrics query. If `text` is a search, the suggestion counts its spans.

@@ -78,3 +78,12 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_pasted_trace_id_becomes_a_condition() {
+    let id = "5b8efff798038103d269b633813fc60c";
+    for text in [id.to_owned(), format!("00-{id}-eee19b7ec3c1b174-01")] {
+        assert_eq!(suggest_query(&text), Some(format!("{{ trace:id = \"{id}\" }}")));
+    }
+    assert_eq!([pasted_trace_id("500"), pasted_trace_id("serviceNamE")], [None, None]);
+}
