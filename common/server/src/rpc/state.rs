@@ -6,7 +6,8 @@ use super::tenant_messages::{tenants_from_proto, tenants_to_proto};
 use common_cluster::{
     BoundTenantNames, ClusterId, ClusterMember, ClusterSettings, ClusterState, DownsamplingState, FeatureLevel,
     Incarnation, MemberSlowness, MemberState, NodeId, NodeOperation, Placement, PlacementEntry, ReaderAssignment,
-    RebalancingState, RemoteWriteLease, StaleMarker, TieringState, VerificationState, WriteBypass,
+    RebalancingState, RemoteWriteLease, StaleMarker, TieringState, VerificationFindings, VerificationRound,
+    VerificationState, WriteBypass,
 };
 use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
@@ -105,7 +106,9 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         // Correcting a clock may have lowered `read_before` since the loss.
         bucket_only_before: bucket.bucket_only_before.min(bucket.read_before).0,
         readers: readers.current.iter().map(|node| node.0).collect(),
-        unverified_merges_from: verification.unverified_merges_from().map_or(0, |epoch| epoch.0.max(1)),
+        merged_from: verification.merged_from.map(|epoch| epoch.0),
+        running_verification: verification.running.as_ref().map(round_to_proto),
+        last_verification: verification.last.as_ref().map(round_to_proto),
         revoked_sessions: (!revoked_sessions.is_empty()).then(|| revoked_sessions.as_ref().into()),
     }
 }
@@ -208,7 +211,9 @@ fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, Status> 
         erasures: Default::default(),
         backup_owner: Default::default(),
         verification: VerificationState {
-            merged_from: Some(state.unverified_merges_from).filter(|epoch| *epoch > 0).map(Epoch),
+            merged_from: state.merged_from.map(Epoch),
+            running: state.running_verification.map(round_from_proto),
+            last: state.last_verification.map(round_from_proto),
             ..VerificationState::default()
         },
         losses: Default::default(),
@@ -226,6 +231,30 @@ fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, Status> 
             ..ReaderAssignment::default()
         },
     })
+}
+
+fn round_to_proto(round: &VerificationRound) -> proto::VerificationRound {
+    proto::VerificationRound {
+        epoch: round.epoch.0,
+        duplicates_from: round.duplicates_from.map(|epoch| epoch.0),
+        pass: round.pass.into(),
+        differing_days: round.findings.differing_days.iter().map(|day| day.0).collect(),
+    }
+}
+
+fn round_from_proto(round: proto::VerificationRound) -> VerificationRound {
+    VerificationRound {
+        number: 0,
+        started_at: 0,
+        epoch: Epoch(round.epoch),
+        duplicates_from: round.duplicates_from.map(Epoch),
+        pass: u8::try_from(round.pass).unwrap_or(u8::MAX),
+        awaited: Default::default(),
+        findings: VerificationFindings {
+            differing_days: round.differing_days.into_iter().map(Date).collect(),
+            ..VerificationFindings::default()
+        },
+    }
 }
 
 /// Converts a `RemoteWriteLease` to its message.

@@ -284,9 +284,40 @@ prop_compose! {
 }
 
 prop_compose! {
+    fn verification_round()(
+        epoch in any::<u32>(), duplicates_from in proptest::option::of(0u32..3), pass in 0u8..4,
+        days in proptest::collection::vec(any::<u32>(), 0..3),
+    ) -> VerificationRound {
+        VerificationRound {
+            number: 0,
+            started_at: 0,
+            epoch: Epoch(epoch),
+            duplicates_from: duplicates_from.map(Epoch),
+            pass,
+            awaited: BTreeSet::new(),
+            findings: VerificationFindings {
+                differing_days: days.into_iter().map(Date).collect(),
+                ..VerificationFindings::default()
+            },
+        }
+    }
+}
+
+prop_compose! {
+    fn verification_state()(
+        merged_from in proptest::option::of(0u32..3),
+        running in proptest::option::of(verification_round()),
+        last in proptest::option::of(verification_round()),
+    ) -> VerificationState {
+        VerificationState { merged_from: merged_from.map(Epoch), running, last, ..VerificationState::default() }
+    }
+}
+
+prop_compose! {
     fn state()(
         cluster in any::<u128>(), version in 1u64.., epoch in any::<u32>(), slots in 0u32..=15, copies in any::<u8>(),
         members in proptest::collection::vec(member(), 0..4), oldest_day in any::<u32>(),
+        verification in verification_state(),
         placement in proptest::collection::vec(
             proptest::collection::vec((any::<u32>(), proptest::collection::vec(any::<u64>(), 0..4)), 0..3), 0..5),
     ) -> ClusterState {
@@ -307,6 +338,7 @@ prop_compose! {
             sealed: Epoch(oldest_day / 2),
             today: (oldest_day % 2 == 1).then_some(Date(oldest_day)),
             placed_at: u64::from(oldest_day) + 1,
+            verification,
             tenant_names: common_cluster::BoundTenantNames([(TenantId(version), "shop".to_owned())].into()),
             remote_write_lease: RemoteWriteLease { holder: u64::MAX, beat: oldest_day.into(), until: 7 },
             ..ClusterState::new(

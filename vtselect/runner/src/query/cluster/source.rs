@@ -138,7 +138,10 @@ impl ClusterSource {
         if let Some(zone) = &self.zone {
             super::zone::warn_if_unknown(&state, zone);
         }
-        super::verification::add_caveats(&state.verification, &plan, fanout.output.context.caveats());
+        // An erasure also reads every replica, so it misses no span that only one of them has.
+        if !fanout.output.context.is_for_erasure() {
+            super::verification::add_caveats(&state.verification, &plan, fanout.output.context.caveats());
+        }
         let extent = extent_for_plan(&plan, state.settings.slots);
         let extent = super::tiered::skip_lost_epochs(&state, &plan, &fanout.output.context, extent);
         let mut task = JoinSet::new();
