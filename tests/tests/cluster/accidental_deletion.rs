@@ -135,7 +135,7 @@ fn a_dry_run_counts_each_span_of_the_cluster_once() {
     let estimate = effect(&cluster);
     assert!(estimate.contains("is an estimate because"), "{estimate}");
     // Like other lists of names, the list of tenants works without the node.
-    assert!(cluster.select[0].is_partial("/select/tenant_ids"));
+    assert!(!cluster.select[0].is_partial("/select/tenant_ids"));
     assert_ne!(cluster.select[0].get_json("/select/tenant_ids"), json!([]));
 }
 

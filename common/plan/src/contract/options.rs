@@ -43,6 +43,8 @@ pub struct PlanHints {
     /// The caller uses only the attribute names of a [`QueryShape::Columns`](crate::query::QueryShape::Columns) result.
     /// A store may then return any positive counts, omit the index of events and links, and omit all other columns
     /// except the trace id, which shows that a span matched.
+    ///
+    /// For storage usage, it needs only to know which groups have spans, so one replica of each span suffices.
     pub names_only: bool,
     /// The caller uses only the trace id, start and end of [picked](crate::query::FunctionKind::PickSpan) spans. A
     /// store may then omit their other fields.

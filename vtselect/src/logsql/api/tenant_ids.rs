@@ -9,7 +9,7 @@ use axum::{Json, Router};
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::contract::QueryError;
+use common_plan::contract::{PlanHints, QueryError};
 use common_plan::query::usage::{DiskCategory, DiskUsageKey, UsageTotals};
 use common_plan::query::{AggregateGroups, QueryPlan};
 use common_server::access::Principal;
@@ -47,7 +47,7 @@ async fn tenant_ids(State(runner): State<Arc<QueryRunner>>, request: Request) ->
     };
     args.set_default("query", "*");
     let mut request = args.into_query_without_range()?;
-    request.result_kind = ResultKind::Traces;
+    request.result_kind = ResultKind::PlainList;
     let to_time = |nanos| UnixNanos(u64::try_from(nanos).unwrap_or(0));
     let range = TimeRange::new(
         to_time(request.window.start),
@@ -56,7 +56,11 @@ async fn tenant_ids(State(runner): State<Arc<QueryRunner>>, request: Request) ->
 
     let session = runner.begin(tenant, request.timeout, request.query_request()?).await?;
     let plan = QueryPlan::disk_usage(tenant);
-    let groups = session.execute(plan).await?.into_groups()?;
+    let hints = PlanHints {
+        names_only: true,
+        ..PlanHints::default()
+    };
+    let groups = session.execute_with_hints(plan, hints).await?.into_groups()?;
     if has_unknown_cold_tenants(&groups) {
         if !session.context().is_partial_allowed() {
             return Err(QueryError::Unavailable(UNKNOWN_COLD_TENANTS.to_owned()).into());

@@ -147,3 +147,28 @@ async fn query_does_not_exceed_its_wait_limit() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_names_in_storage_usage_need_one_complete_replica_of_each_slot() {
+    let fixture = FanoutFixture::simple();
+    let is_partial = async |partial_allowed: bool| {
+        let mut options = PlanOptions {
+            partial_allowed,
+            ..PlanOptions::default()
+        };
+        options.hints.names_only = true;
+        let context = QueryContext::new(Duration::from_secs(60), 64 << 20).with_options(options);
+        let outcome = collect(&fixture.source, QueryPlan::disk_usage(TENANT), context.clone()).await;
+        outcome.ok().map(|_| context.is_partial())
+    };
+    fixture.cluster.set_fault(1, FakeNodeFault::ConnectionRefused);
+    assert_eq!(is_partial(false).await, Some(false));
+
+    fixture.cluster.mark_stale(2);
+    assert_eq!(is_partial(false).await, None);
+
+    fixture.cluster.clear_stale(2);
+    fixture.cluster.set_fault(2, FakeNodeFault::ConnectionRefused);
+    assert_eq!(is_partial(false).await, None);
+    assert_eq!(is_partial(true).await, Some(true));
+}
