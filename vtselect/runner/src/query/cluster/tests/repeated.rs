@@ -116,7 +116,7 @@ proptest! {
 #[tokio::test(start_paused = true)]
 async fn a_retry_between_any_two_steps_of_a_query_counts_once() {
     const STEP: Duration = Duration::from_millis(10);
-    for steps_before in 0..4 {
+    for steps_before in 0..6 {
         let mut fixture = FanoutFixture::new(cluster(&[1, 2], false));
         fixture.fill(1);
         for id in 1..=2 {
@@ -138,6 +138,17 @@ async fn nothing_is_searched_once_verification_has_merged_the_records() {
     fixture.fill(EPOCHS);
     assert_exact(&fixture, &counts()).await;
     assert_eq!(fixture.cluster.query_count(1), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_inventory_suffices_if_only_the_newest_epoch_has_spans_in_the_range() {
+    let mut fixture = FanoutFixture::new(cluster(&[1], true));
+    fixture.cluster.store(1, &record(0, 1));
+    fixture.spans.push(record(25, 1));
+    fixture.cluster.store(EPOCHS, &fixture.spans[0]);
+    let range = TimeRange::new(UnixNanos(MINUTE), UnixNanos(9 * MINUTE));
+    assert_exact(&fixture, &QueryPlan { range, ..counts() }).await;
+    assert_eq!(fixture.cluster.query_count(1), 2);
 }
 
 #[tokio::test(start_paused = true)]

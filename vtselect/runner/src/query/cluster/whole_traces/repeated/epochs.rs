@@ -39,6 +39,13 @@ impl EpochBoundaries {
         }
     }
 
+    /// Divides the local epochs at the last boundary. Returns `None` if they have none.
+    pub(super) fn divide_at_last(&self) -> Option<[Epochs; 2]> {
+        let boundary = self.merged.map(|(_, last)| last).max(self.entries.last().copied())?;
+        let before = Epoch(boundary.0.checked_sub(1)?);
+        Some([(LOCAL_EPOCHS.0, before), (boundary, LOCAL_EPOCHS.1)])
+    }
+
     /// Divides `epochs` at a boundary near the middle. Returns `None` if they have none.
     pub(super) fn divide(&self, (first, last): Epochs) -> Option<[Epochs; 2]> {
         let inner = first.0 + 1..=last.0;

@@ -114,6 +114,7 @@ pub(super) fn without_plan_options(fanout: &FanoutContext) -> FanoutContext {
 }
 
 /// Returns the parts that have relevant spans. Halving skips the ranges of epochs without any, which can be very long.
+/// The newest part is skipped if it would be the only one, as for most queries of recent spans.
 async fn load_parts(
     fanout: &FanoutContext,
     plan: &QueryPlan,
@@ -121,7 +122,11 @@ async fn load_parts(
     boundaries: &EpochBoundaries,
 ) -> Result<Vec<SplitPart>, QueryError> {
     let mut parts = Vec::new();
-    let mut pending: Vec<Epochs> = boundaries.divide(LOCAL_EPOCHS).into_iter().flatten().collect();
+    let Some([earlier, newest]) = boundaries.divide_at_last() else {
+        return Ok(parts);
+    };
+    let mut pending: Vec<Epochs> = vec![earlier];
+    let mut newest = Some(newest);
     while !pending.is_empty() {
         let ranges = std::mem::take(&mut pending);
         let mut loading = Vec::new();
@@ -139,6 +144,7 @@ async fn load_parts(
                 Some(halves) => pending.extend(halves),
                 None => parts.push(part),
             }
+            pending.extend(newest.take());
         }
     }
     Ok(parts)
