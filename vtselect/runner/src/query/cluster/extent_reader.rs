@@ -11,11 +11,13 @@ use super::plans::ReadPlanCache;
 use super::response_buffer::ResultSender;
 use super::sent_rows::DeliveredRows;
 use super::unavailable::{NodeProblem, partial_cause, unavailable_error};
+use super::verification::ReplicaReads;
 use super::zone::{plan_in_zone, prefers_own_zone};
 use common_base::backoff::Backoff;
 use common_cluster::{
     ClusterState, ClusterView, Extent, NodeId, ReadPlan, plan_call_reads, plan_reads, plan_trace_reads,
 };
+use common_model::ids::Epoch;
 use common_plan::contract::QueryError;
 use common_plan::query::QueryPlan;
 use metrics::counter;
@@ -52,6 +54,8 @@ pub(super) struct FanoutContext {
     pub plans: Arc<ReadPlanCache>,
     /// The zone of this select node, if it has one.
     pub zone: Option<Arc<str>>,
+    /// Set only while verification may merge the records of spans.
+    pub replica_reads: Option<Arc<ReplicaReads>>,
     pub output: ResultSender,
 }
 
@@ -135,9 +139,24 @@ pub(super) struct ExtentReader {
     tasks: JoinSet<ExtentReadEvent>,
     /// The reads that are left to the caller, because they would split traces.
     deferred: Vec<ReadPlan>,
+    /// The epoch for which the caller has ruled out repeated spans, if it relies on that.
+    checked_epoch: Option<Epoch>,
+    /// The extents that are left to the caller, because that epoch has ended.
+    unchecked: Vec<Extent>,
 }
 
 impl ExtentReader {
+    fn new(fanout: FanoutContext, plan: Arc<QueryPlan>, checked_epoch: Option<Epoch>) -> Self {
+        Self {
+            fanout,
+            plan,
+            tasks: JoinSet::new(),
+            deferred: Vec::new(),
+            checked_epoch,
+            unchecked: Vec::new(),
+        }
+    }
+
     /// Reads `extent` and forwards the accepted results.
     ///
     /// # Errors
@@ -156,24 +175,36 @@ impl ExtentReader {
         preferred: Option<NodeId>,
         extent: Extent,
     ) -> Result<Vec<ReadPlan>, QueryError> {
-        let mut reader = Self {
-            fanout,
-            plan,
-            tasks: JoinSet::new(),
-            deferred: Vec::new(),
-        };
-        reader.start(preferred, PendingExtent::new(extent))?;
-        while let Some(event) = reader.tasks.join_next().await {
+        let mut reader = Self::new(fanout, plan, None);
+        reader.read(preferred, extent).await?;
+        Ok(reader.deferred)
+    }
+
+    /// Like [`Self::run_from`], but also returns the slots that are still unread when it finds that `epoch` has ended.
+    pub(super) async fn run_in_epoch(
+        fanout: FanoutContext,
+        plan: Arc<QueryPlan>,
+        epoch: Epoch,
+        extent: Extent,
+    ) -> Result<(Vec<ReadPlan>, Vec<Extent>), QueryError> {
+        let mut reader = Self::new(fanout, plan, Some(epoch));
+        reader.read(None, extent).await?;
+        Ok((reader.deferred, reader.unchecked))
+    }
+
+    async fn read(&mut self, preferred: Option<NodeId>, extent: Extent) -> Result<(), QueryError> {
+        self.start(preferred, PendingExtent::new(extent))?;
+        while let Some(event) = self.tasks.join_next().await {
             match event {
                 Ok(ExtentReadEvent::AttemptFinished(attempt, pending, outcome)) => {
-                    reader.handle_outcome(attempt, pending, outcome)?
+                    self.handle_outcome(attempt, pending, outcome)?
                 }
-                Ok(ExtentReadEvent::HedgeWon(pending, responses)) => reader.finish_hedge(&pending, responses),
-                Ok(ExtentReadEvent::Retry(pending)) => reader.dispatch(pending)?,
+                Ok(ExtentReadEvent::HedgeWon(pending, responses)) => self.finish_hedge(&pending, responses),
+                Ok(ExtentReadEvent::Retry(pending)) => self.dispatch(pending)?,
                 Err(error) => return Err(QueryError::Storage(error.to_string())),
             }
         }
-        Ok(reader.deferred)
+        Ok(())
     }
 
     /// Starts the first attempts.
@@ -231,6 +262,14 @@ impl ExtentReader {
     /// Assigns the pending extent to nodes and starts an attempt on each.
     fn dispatch(&mut self, pending: PendingExtent) -> Result<(), QueryError> {
         let state = self.fanout.state()?;
+        // The caller can start again only with slots of which nothing was forwarded.
+        if self.checked_epoch.is_some_and(|epoch| epoch != state.epoch)
+            && pending.delivered.is_empty()
+            && pending.extent.has_whole_traces(&state.placement)
+        {
+            self.unchecked.push(pending.extent);
+            return Ok(());
+        }
         let usable = |id| !pending.failed_on(id) && self.fanout.is_usable(&state, id);
         let plan = self.plan_reads(&state, &pending.extent, usable);
         if self.defer_if_split(&plan) {
@@ -317,6 +356,11 @@ impl ExtentReader {
         mut pending: PendingExtent,
         outcome: NodeReadOutcome,
     ) -> Result<(), QueryError> {
+        if let Some(reads) = &self.fanout.replica_reads
+            && (matches!(outcome, NodeReadOutcome::Complete) || !pending.delivered.is_empty())
+        {
+            reads.record(attempt.id, &attempt.extent);
+        }
         match outcome {
             NodeReadOutcome::Complete => Ok(()),
             NodeReadOutcome::QueryFailed(error) => Err(error),

@@ -18,7 +18,7 @@
 //! | `sent_rows` | Tracks rows that were forwarded early, so that another node can take over |
 //! | `health`, `plans` | Track node health and cache the assignment of slots to nodes |
 //! | `tiered` | Skips lost replicas of partitions that are in object storage |
-//! | `verification` | Reports known differences between replicas |
+//! | `verification` | Reports known and possible differences between replicas |
 //! | `unavailable` | Explains why data cannot be read |
 
 mod attempt;

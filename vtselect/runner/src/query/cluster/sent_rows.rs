@@ -24,6 +24,10 @@ type RowHashCounts = HashMap<u64, u32>;
 pub(super) struct DeliveredRows(Arc<Mutex<RowHashCounts>>);
 
 impl DeliveredRows {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.lock().is_empty()
+    }
+
     /// Removes the rows that were already forwarded from `part`.
     pub(super) fn remove_duplicates(&self, part: &mut ResultRowBatch) {
         let mut counts = self.0.lock();

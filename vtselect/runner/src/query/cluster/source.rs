@@ -126,6 +126,7 @@ impl ClusterSource {
             progress: Arc::default(),
             plans: self.plans.clone(),
             zone: self.zone.clone(),
+            replica_reads: None,
             output: ResultSender {
                 sender,
                 context,

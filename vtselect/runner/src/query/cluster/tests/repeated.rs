@@ -3,18 +3,21 @@
 use super::crossing::{call, counts_by_root, describe, graph};
 use super::summaries::five_spans;
 use super::*;
+use common_cluster::{PlacementEntry, VerificationFindings, VerificationRound};
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use common_model::span::StatusCode;
 use common_model::span::dedup::deduplicate;
 use common_model::time::UnixNanos;
 use common_model::value::Attribute;
-use common_plan::contract::{ArrivalWindow, PlanHints};
+use common_plan::contract::{ArrivalWindow, CaveatReason, PlanHints};
 use common_plan::query::graph::CallFunction;
 use common_plan::query::{DifferencesQuery, Predicate};
 use proptest::prelude::*;
 
 const MINUTE: u64 = 60_000_000_000;
 const EPOCHS: u32 = 3;
+const STEP: Duration = Duration::from_millis(10);
 
 /// Returns the unfinished, finished or failed record of a span. Each trace has five spans, and starts in its own minute.
 fn record(number: u64, version: u8) -> Span {
@@ -65,7 +68,7 @@ async fn assert_exact(fixture: &FanoutFixture, plan: &QueryPlan) {
     let result = collect(&fixture.source, plan.clone(), context.clone()).await.unwrap();
     assert_eq!(describe_any(&result), describe_any(&fixture.expected(plan)), "{plan:?}");
     let caveats = context.caveats().list();
-    let is_double_counting = |reason| reason == common_plan::contract::CaveatReason::DoubleCounting;
+    let is_double_counting = |reason| reason == CaveatReason::DoubleCounting;
     assert!(!caveats.iter().any(|caveat| is_double_counting(caveat.reason)));
 }
 
@@ -115,7 +118,6 @@ proptest! {
 
 #[tokio::test(start_paused = true)]
 async fn a_retry_between_any_two_steps_of_a_query_counts_once() {
-    const STEP: Duration = Duration::from_millis(10);
     for steps_before in 0..6 {
         let mut fixture = FanoutFixture::new(cluster(&[1, 2], false));
         fixture.fill(1);
@@ -128,6 +130,90 @@ async fn a_retry_between_any_two_steps_of_a_query_counts_once() {
         };
         let plan = counts();
         tokio::join!(assert_exact(&fixture, &plan), retry);
+    }
+}
+
+async fn count_has_caveat(fixture: &FanoutFixture) -> bool {
+    let context = QueryContext::new(Duration::from_secs(60), 64 << 20);
+    collect(&fixture.source, counts(), context.clone()).await.unwrap();
+    let caveats = context.caveats().list();
+    caveats
+        .iter()
+        .any(|caveat| caveat.reason == CaveatReason::DoubleCounting)
+}
+
+/// Returns a cluster with one history entry on nodes 1 and 2. Queries read only node 1, and are not hedged.
+fn cluster_with_stale_replica() -> FanoutFixture {
+    let mut fixture = FanoutFixture::new(FakeQueryCluster::new(3, 1, |_, _| vec![1, 2]));
+    fixture.source = ClusterSource::with_slow_node_threshold(fixture.cluster.clone(), Duration::ZERO);
+    fixture.fill(1);
+    fixture.cluster.mark_stale(2);
+    fixture
+}
+
+/// Moves all slots to `node` during the first step of a query, and sends a span again.
+async fn move_slots_and_retry(fixture: &FanoutFixture, node: u64) {
+    tokio::time::sleep(STEP / 2).await;
+    let mut state = fixture.cluster.state.lock();
+    state.epoch = Epoch(2);
+    for history in &mut state.placement.slots {
+        history.push(PlacementEntry {
+            from: Epoch(2),
+            replicas: vec![common_cluster::NodeId(node)],
+            last_day_of_earlier_epochs: Date::MIN,
+            lost: 0,
+        });
+    }
+    drop(state);
+    fixture.cluster.clear_stale(2);
+    fixture.cluster.store(2, &fixture.spans[0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_query_that_fails_over_after_a_placement_change_counts_a_retry_once() {
+    for plan in [counts(), rows(), counts_by_root()] {
+        let fixture = cluster_with_stale_replica();
+        fixture.cluster.set_fault(1, FakeNodeFault::Hangs);
+        tokio::join!(assert_exact(&fixture, &plan), move_slots_and_retry(&fixture, 3));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_response_that_may_include_a_retry_after_a_placement_change_has_a_caveat() {
+    let fixture = cluster_with_stale_replica();
+    fixture.cluster.set_fault(1, FakeNodeFault::Late(STEP));
+    let (has_caveat, ()) = tokio::join!(count_has_caveat(&fixture), move_slots_and_retry(&fixture, 1));
+    assert!(has_caveat);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_query_that_switches_replicas_while_they_merge_records_has_a_caveat() {
+    for (is_merging, switches) in [(true, true), (true, false), (false, true)] {
+        let fixture = cluster_with_stale_replica();
+        fixture.cluster.set_fault(1, FakeNodeFault::ScansFor(STEP));
+        {
+            let mut state = fixture.cluster.state.lock();
+            state.epoch = Epoch(3);
+            state.sealed = Epoch(if is_merging { 2 } else { 1 });
+            state.verification.running = Some(VerificationRound {
+                number: 1,
+                started_at: 0,
+                epoch: Epoch(2),
+                duplicates_from: Some(Epoch(2)),
+                pass: VerificationRound::MERGE_PASS,
+                awaited: [].into(),
+                findings: VerificationFindings::default(),
+            });
+        }
+        let switch = async {
+            tokio::time::sleep(STEP / 2).await;
+            if switches {
+                fixture.cluster.clear_stale(2);
+                fixture.cluster.mark_stale(1);
+            }
+        };
+        let (has_caveat, ()) = tokio::join!(count_has_caveat(&fixture), switch);
+        assert_eq!(has_caveat, is_merging && switches);
     }
 }
 

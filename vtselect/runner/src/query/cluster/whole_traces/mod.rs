@@ -27,7 +27,7 @@ pub(super) mod repeated;
 mod summaries;
 
 use super::extent_reader::{ExtentReader, FanoutContext};
-use common_cluster::{Extent, SlotSet};
+use common_cluster::{Extent, ReadPlan, SlotSet};
 use common_plan::contract::QueryError;
 use common_plan::query::parts::TraceGrouping;
 use common_plan::query::{QueryPlan, QueryShape};
@@ -58,6 +58,15 @@ impl From<QueryError> for Interruption {
 /// Executes a plan that [needs whole traces](QueryShape::needs_whole_traces).
 async fn execute(fanout: FanoutContext, plan: Arc<QueryPlan>, extent: Extent) -> Result<(), QueryError> {
     let deferred = ExtentReader::run_from(fanout.clone(), plan.clone(), None, extent).await?;
+    execute_deferred(fanout, plan, deferred).await
+}
+
+/// Executes the reads that an [`ExtentReader`] has left out, because they split slots.
+async fn execute_deferred(
+    fanout: FanoutContext,
+    plan: Arc<QueryPlan>,
+    deferred: Vec<ReadPlan>,
+) -> Result<(), QueryError> {
     if deferred.is_empty() {
         return Ok(());
     }

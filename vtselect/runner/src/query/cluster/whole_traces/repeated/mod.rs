@@ -20,7 +20,9 @@ use super::Interruption;
 use super::fetched::{ExtentFetcher, in_slot_order};
 use crate::query::cluster::extent_reader::{ExtentReader, FanoutContext};
 use crate::query::cluster::search::merge_chunks;
+use crate::query::cluster::verification::may_have_merged;
 use common_cluster::{Extent, Slot};
+use common_model::ids::Epoch;
 use common_plan::contract::{CaveatReason, QueryError};
 use common_plan::query::parts::{HiddenSpans, HiddenTraces, RestrictedQuery, TraceGrouping};
 use common_plan::query::{QueryPlan, QueryShape};
@@ -34,7 +36,7 @@ const MAX_DISCARDED_RESULTS: usize = 2;
 
 /// Executes a plan that reads single spans or needs whole traces.
 pub(in crate::query::cluster) async fn execute(
-    fanout: FanoutContext,
+    mut fanout: FanoutContext,
     plan: QueryPlan,
     extent: Extent,
 ) -> Result<(), QueryError> {
@@ -43,13 +45,27 @@ pub(in crate::query::cluster) async fn execute(
     if options.for_erasure || options.hints.arrivals.is_some() || !depends_on_repeats(&plan) {
         return run_on_nodes(fanout, plan, extent).await;
     }
+    let first_state = fanout.state()?;
+    if first_state.verification.unverified_merges_from().is_some() {
+        fanout.replica_reads = Some(Arc::default());
+    }
     let mut pending = vec![extent];
     while let Some(extent) = pending.pop() {
         match evaluate_until_stable(&fanout, &plan, &extent).boxed().await {
-            Ok(()) => {}
+            Ok(unread) => pending.extend(unread),
             Err(Interruption::Failed(error)) => return Err(error),
             Err(_) => pending.extend(halves(&extent)?),
         }
+    }
+    // A search on a replica that has merged its records says nothing about one that has not.
+    if let Some(reads) = &fanout.replica_reads
+        && may_have_merged(&first_state, &*fanout.state()?)
+        && reads.has_switched_replicas()
+    {
+        fanout.output.context.caveats().add(
+            CaveatReason::DoubleCounting,
+            "this query switched replicas while verification merged repeated spans, which may count twice in it",
+        );
     }
     Ok(())
 }
@@ -77,11 +93,16 @@ fn halves(extent: &Extent) -> Result<[Extent; 2], QueryError> {
 }
 
 /// Evaluates the plan and sends its result. A second search shows whether the nodes may have counted a record that
-/// arrived after the first.
-async fn evaluate_until_stable(fanout: &FanoutContext, plan: &QueryPlan, extent: &Extent) -> Result<(), Interruption> {
+/// arrived after the first. Returns the parts of the extent that are still to be evaluated.
+async fn evaluate_until_stable(
+    fanout: &FanoutContext,
+    plan: &QueryPlan,
+    extent: &Extent,
+) -> Result<Vec<Extent>, Interruption> {
     let context = &fanout.output.context;
+    let epoch = fanout.state()?.epoch;
     let Some(mut repeated) = search::find(fanout, plan, extent).await? else {
-        return Ok(run_on_nodes(fanout.clone(), plan.clone(), extent.clone()).await?);
+        return Ok(evaluate_without_repeats(fanout, plan, epoch, extent).boxed().await?);
     };
     // Rows may be too many to hold back.
     let is_streamed = matches!(plan.shape, QueryShape::Rows(_));
@@ -92,22 +113,54 @@ async fn evaluate_until_stable(fanout: &FanoutContext, plan: &QueryPlan, extent:
         let (evaluated, merged) = tokio::join!(evaluation, merge_chunks(plan, context, chunks));
         let (result, memory) = merged?;
         evaluated?;
-        let Some(more) = search::find_more(fanout, plan, extent, &repeated).await? else {
+        let Some(more) = search::find_more(fanout, plan, extent, Some(&repeated)).await? else {
             // The consumer reserves the memory of the result itself.
             drop(memory);
-            return Ok(fanout.output.send(Ok(result), None).await?);
+            fanout.output.send(Ok(result), None).await?;
+            return Ok(Vec::new());
         };
         repeated = more;
     }
     evaluate(fanout.clone(), plan, extent, &repeated).await?;
-    let has_more = match search::find_more(fanout, plan, extent, &repeated).await {
+    warn_of_more(fanout, plan, extent, Some(&repeated)).await?;
+    Ok(Vec::new())
+}
+
+/// Evaluates an extent that cannot have repeated spans in `epoch`. If a later epoch begins meanwhile, it returns the
+/// slots that are still unread, and searches the others.
+async fn evaluate_without_repeats(
+    fanout: &FanoutContext,
+    plan: &QueryPlan,
+    epoch: Epoch,
+    extent: &Extent,
+) -> Result<Vec<Extent>, QueryError> {
+    let shared = Arc::new(plan.clone());
+    let (deferred, unread) = ExtentReader::run_in_epoch(fanout.clone(), shared.clone(), epoch, extent.clone()).await?;
+    super::execute_deferred(fanout.clone(), shared, deferred)
+        .boxed()
+        .await?;
+    if fanout.state()?.epoch != epoch {
+        let read = unread.iter().fold(extent.clone(), |read, part| read.without(part));
+        warn_of_more(fanout, plan, &read, None).await?;
+    }
+    Ok(unread)
+}
+
+/// Adds a caveat to a result that is already sent, if the extent now has other repeated traces than the `known` ones.
+async fn warn_of_more(
+    fanout: &FanoutContext,
+    plan: &QueryPlan,
+    extent: &Extent,
+    known: Option<&RepeatedTraces>,
+) -> Result<(), QueryError> {
+    let has_more = match search::find_more(fanout, plan, extent, known).boxed().await {
         Ok(more) => more.is_some(),
-        Err(Interruption::Failed(error)) => return Err(error.into()),
+        Err(Interruption::Failed(error)) => return Err(error),
         // The result is sent, so the extent must not be divided and evaluated again.
         Err(_) => true,
     };
     if has_more {
-        context.caveats().add(
+        fanout.output.context.caveats().add(
             CaveatReason::DoubleCounting,
             "spans from before a placement change were sent again during this query, and may count twice in it",
         );

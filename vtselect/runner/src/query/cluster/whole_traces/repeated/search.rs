@@ -44,7 +44,7 @@ impl RepeatedTraces {
     /// True if a later search has found nothing new.
     fn covers(&self, later: &Self) -> bool {
         let has_times = self.starts.start <= later.starts.start && later.starts.end <= self.starts.end;
-        later.traces.is_empty() || (has_times && later.traces.is_subset(&self.traces))
+        has_times && later.traces.is_subset(&self.traces)
     }
 }
 
@@ -93,14 +93,14 @@ pub(super) async fn find_more(
     fanout: &FanoutContext,
     plan: &QueryPlan,
     extent: &Extent,
-    known: &RepeatedTraces,
+    known: Option<&RepeatedTraces>,
 ) -> Result<Option<RepeatedTraces>, Interruption> {
     // The result is already marked as inexact, and each step would wait for the missing nodes again.
     if fanout.output.context.is_partial() {
         return Ok(None);
     }
     let later = find(fanout, plan, extent).await?;
-    Ok(later.filter(|later| !known.covers(later)))
+    Ok(later.filter(|later| !later.traces.is_empty() && known.is_none_or(|known| !known.covers(later))))
 }
 
 /// Returns a context for auxiliary plans, which the hints and limits of the request must not shorten.
