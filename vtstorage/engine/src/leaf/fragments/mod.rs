@@ -10,6 +10,7 @@
 //! root has started, so only the blocks that were written since then are searched for these.
 
 mod numbered_traces;
+mod open_traces;
 mod prefixes;
 mod wanted;
 mod window;
@@ -77,7 +78,8 @@ pub(super) fn with_margin(starts: TimeRange) -> TimeRange {
 }
 
 /// True if the horizon for the traces of a source is close to their starts. The heads and the newest blocks have no known
-/// neighbors yet, so each query of recent data would otherwise look up all their traces in two partitions.
+/// neighbors yet, so each query of recent data would otherwise look up all their traces in two partitions. Only
+/// the [open](FragmentSearch::open_traces) ones are looked up as far back as those of other sources.
 fn has_close_horizon(query: &LeafQuery, source: Option<&StoredBlock>) -> bool {
     let awaits_join = |block: &StoredBlock| {
         matches!(block.location, BlockLocation::Local(_)) && query.adjacency.neighborhood(block, block.day).is_none()
@@ -175,6 +177,8 @@ struct TraceGroup {
     /// The start times of most of their spans.
     near: TimeRange,
     horizon: UnixNanos,
+    /// The horizon for the [open](FragmentSearch::open_traces) ones among them.
+    full_horizon: UnixNanos,
 }
 
 /// The fragments of some traces in the query's extent, as far as they have been found.
@@ -256,12 +260,15 @@ impl FragmentSearch {
             let mut numbers = Vec::from_iter(0..search.traces.len());
             numbers.retain(|trace| are_close.get(search.traces.origin_index(*trace)) == Some(&is_close));
             let near = with_margin(starts);
-            let horizon = if is_close {
-                near.start
-            } else {
-                TraceWindow::around(query, starts).starts().start.min(near.start)
+            let full_horizon = TraceWindow::around(query, starts).starts().start.min(near.start);
+            let horizon = if is_close { near.start } else { full_horizon };
+            let group = TraceGroup {
+                numbers,
+                near,
+                horizon,
+                full_horizon,
             };
-            search.search_group(TraceGroup { numbers, near, horizon }, ranges, &early, &is_selected)?;
+            search.search_group(group, ranges, &early, &is_selected)?;
         }
         Ok(search)
     }
@@ -269,11 +276,17 @@ impl FragmentSearch {
     /// `early` has the hashes of the traces that are looked up before the horizon in any case.
     fn search_group(
         &mut self,
-        TraceGroup { numbers, near, horizon }: TraceGroup,
+        group: TraceGroup,
         ranges: &[TimeRange],
         early: &HashSet<u64>,
         is_selected: &impl Fn(&StoredBlock) -> bool,
     ) -> Result<(), StorageError> {
+        let TraceGroup {
+            numbers,
+            near,
+            horizon,
+            full_horizon,
+        } = group;
         let (query, traces) = (&self.query.clone(), &self.traces.clone());
         let before_horizon = |first: UnixNanos| {
             let earlier = clipped(ranges, TimeRange::new(first, horizon));
@@ -295,16 +308,24 @@ impl FragmentSearch {
         self.read_blocks(blocks)?;
 
         let recent = TimeRange::new(near.start, UnixNanos::MAX);
-        let mut unresolved = numbers;
-        unresolved.retain(|trace| !self.has_root_in(*trace, recent) || early.contains(&traces.hash(*trace)));
+        let is_recent = |trace: &u32| self.has_root_in(*trace, recent) && !early.contains(&traces.hash(*trace));
+        let (with_root, unresolved): (Vec<u32>, Vec<u32>) = numbers.into_iter().partition(is_recent);
         let hashes = Vec::from_iter(unresolved.iter().map(|trace| traces.hash(*trace)));
         query.check_unread(|unread| !hashes.is_empty() && unread.has_any_trace(&hashes))?;
         let Some(earlier) = before_horizon(UnixNanos(0)) else {
             return Ok(());
         };
-        let mut blocks = self.blocks_to_read(look_up_blocks(query, earlier, traces, unresolved)?, near);
-        blocks.retain(|block| is_selected(block));
-        self.read_blocks(blocks)
+        let mut lookups = vec![(earlier, unresolved)];
+        // A recent root may be a second one, or have a clock that is ahead.
+        if let Some(skipped) = before_horizon(full_horizon) {
+            lookups.push((skipped, self.open_traces(with_root)?));
+        }
+        for (starts, numbers) in lookups {
+            let mut blocks = self.blocks_to_read(look_up_blocks(query, starts, traces, numbers)?, near);
+            blocks.retain(|block| is_selected(block));
+            self.read_blocks(blocks)?;
+        }
+        Ok(())
     }
 
     /// Finds all fragments of a few traces. Of an [endless](MAX_BLOCKS_PER_TRACE) one, it finds those in `near`.

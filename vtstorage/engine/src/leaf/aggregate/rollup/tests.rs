@@ -170,6 +170,7 @@ async fn run(
     let mut query = query.restrict(extent.clone(), CorruptionFlag::default());
     query.max_trace_duration = engine.block_finder().max_trace_duration();
     query.arrivals = Some(engine.arrival_index());
+    query.is_for_client = true;
     query.adjacency = engine.block_finder().adjacency();
     query.rollups = uses_rollups.then(|| engine.rollups().clone());
     let parts: Vec<_> = execute::start_local(query).unwrap().try_collect().await.unwrap();

@@ -362,6 +362,49 @@ fn new_traces_are_searched_for_only_in_the_earlier_blocks_that_are_new_too() {
     assert_eq!(store.check(between(NOON, NOON + SECOND)).index_lookups, 0);
 }
 
+/// Returns a store in which `earlier` arrived hours before `recent`, which is in the heads or in a block.
+fn with_earlier_spans(earlier: Vec<Span>, recent: Vec<Span>, is_flushed: bool) -> FakeStore {
+    let mut store = FakeStore::default();
+    store.advance_to(NOON - 5 * HOUR);
+    store.flush(earlier);
+    store.advance_to(NOON - 3 * HOUR);
+    store.advance_to(NOON);
+    if is_flushed {
+        store.flush(recent);
+    } else {
+        store.head = recent;
+    }
+    store
+}
+
+#[test]
+fn a_recent_root_hides_no_earlier_parent_or_child() {
+    let [early_shop, early_cart, early_stock] = trace(0, NOON - 5 * HOUR, 1);
+    let [shop, cart, stock] = trace(0, NOON, 1);
+    let second_root = Span {
+        span_id: SpanId([9; 8]),
+        ..shop[0].clone()
+    };
+    let with_second_root = (early_shop, [cart, stock, vec![second_root]].concat());
+    let with_clock_ahead = ([early_cart, early_stock].concat(), shop);
+    for (earlier, recent) in [with_second_root, with_clock_ahead] {
+        for is_flushed in [false, true] {
+            with_earlier_spans(earlier.clone(), recent.clone(), is_flushed).check(between(NOON, NOON + SECOND));
+        }
+    }
+}
+
+#[test]
+fn a_new_trace_that_ends_in_a_database_is_not_looked_up() {
+    let [shop, mut cart, _] = trace(0, NOON, 1);
+    cart[1].attributes = vec![Attribute::new("db.system", "redis")];
+    for is_flushed in [false, true] {
+        let earlier = trace(1, NOON - 5 * HOUR, 1).concat();
+        let store = with_earlier_spans(earlier, [shop.clone(), cart.clone()].concat(), is_flushed);
+        assert_eq!(store.check(between(NOON, NOON + SECOND)).index_lookups, 0);
+    }
+}
+
 #[test]
 fn a_child_shortly_after_the_range_is_paired_with_a_client_at_its_start() {
     let mut store = FakeStore::default();
