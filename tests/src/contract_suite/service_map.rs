@@ -308,6 +308,20 @@ pub async fn databases_do_not_share_nodes(harness: &StoreHarness) {
     let map = write_and_query_edges(harness, &[on_port(20, "5432"), on_port(21, "6379")]).await;
     let on_host = map.keys().filter(|edge| edge.starts_with("shop>host"));
     assert_eq!(Vec::from_iter(on_host), ["shop>host (5432)", "shop>host (6379)"]);
+
+    // Systems have other names in newer conventions.
+    let renamed = [
+        query_span(30, &[("db.system", "mssql"), ("db.name", "x")]),
+        query_span(31, &[("db.system.name", "microsoft.sql_server"), ("db.namespace", "x")]),
+        query_span(32, &[("db.system", "dynamodb")]),
+        query_span(33, &[("db.system.name", "aws.dynamodb")]),
+    ];
+    let map = write_and_query_edges(harness, &renamed).await;
+    let series = metric_edges(harness, "").await;
+    for edge in ["shop>x", "shop>aws.dynamodb"] {
+        assert_eq!(call_counts(&map[edge]), [2, 0]);
+        assert_eq!(series[edge], 2);
+    }
 }
 
 /// The wait time runs from the end of the producer to the start of the consumer, whether that is its child or links to

@@ -16,6 +16,32 @@ const DEFAULT_PORTS: [u16; 15] = [
     80, 443, 1_433, 1_521, 3_306, 5_432, 6_379, 7_687, 8_123, 9_000, 9_042, 9_200, 11_211, 26_257, 27_017,
 ];
 
+/// The systems that OpenTelemetry has renamed: each value of `db.system`, and that of `db.system.name`.
+const RENAMED_SYSTEMS: [(&str, &str); 16] = [
+    ("adabas", "softwareag.adabas"),
+    ("cosmosdb", "azure.cosmosdb"),
+    ("db2", "ibm.db2"),
+    ("dynamodb", "aws.dynamodb"),
+    ("firebird", "firebirdsql"),
+    ("h2", "h2database"),
+    ("hanadb", "sap.hana"),
+    ("informix", "ibm.informix"),
+    ("ingres", "actian.ingres"),
+    ("intersystems_cache", "intersystems.cache"),
+    ("maxdb", "sap.maxdb"),
+    ("mssql", "microsoft.sql_server"),
+    ("netezza", "ibm.netezza"),
+    ("oracle", "oracle.db"),
+    ("redshift", "aws.redshift"),
+    ("spanner", "gcp.spanner"),
+];
+
+/// Returns the new name of a renamed system, and any other text as it is.
+pub(super) fn current_system_name(system: &str) -> &str {
+    let renamed = RENAMED_SYSTEMS.iter().find(|(old, _)| *old == system);
+    renamed.map_or(system, |(_, current)| *current)
+}
+
 /// Returns the name that a store gives to a database without a peer service. Only `name` must not be empty.
 pub fn stored_database_name(name: &str, system: &str, host: &str, port: &str) -> String {
     let has_other_port = port
@@ -79,17 +105,20 @@ fn changed_names(groups: &AggregateGroups) -> BTreeMap<String, String> {
             services.insert(server.text());
         }
     }
-    let mut system_counts: BTreeMap<&str, usize> = BTreeMap::new();
-    for (name, _) in databases
+    let mut systems: BTreeMap<&str, HashSet<&str>> = BTreeMap::new();
+    for (name, system) in databases
         .iter()
         .filter_map(|stored| stored.split_once(SYSTEM_SEPARATOR))
     {
-        *system_counts.entry(name).or_default() += 1;
+        systems.entry(name).or_default().insert(current_system_name(system));
     }
     let node_name = |stored: &str| {
+        // A database without a name of its own has that of its system.
+        let current = current_system_name(stored);
+        let stored = if databases.contains(current) { current } else { stored };
         let (name, system) = stored.split_once(SYSTEM_SEPARATOR).unwrap_or((stored, ""));
-        if !system.is_empty() && system_counts.get(name) > Some(&1) {
-            qualified_name(name, system)
+        if !system.is_empty() && systems.get(name).is_some_and(|systems| systems.len() > 1) {
+            qualified_name(name, current_system_name(system))
         } else if services.contains(name) {
             qualified_name(name, DATABASE_QUALIFIER)
         } else {

@@ -1,6 +1,6 @@
 //! The edges of a service map: one edge per pair of services, regardless of which addresses were called.
 
-use super::databases::{DATABASE_QUALIFIER, qualified_name};
+use super::databases::{DATABASE_QUALIFIER, current_system_name, qualified_name};
 use super::{CallGroup, ConnectionType};
 use crate::query::derived::Outcome;
 use crate::query::states::{MergeableState as _, Quantile, State};
@@ -105,7 +105,8 @@ impl ServiceEdge {
         let is_paired = edge.connection.has_client_span() && edge.connection.has_server_span();
         let crosses_environments = is_paired && environment(6) != environment(8);
         let is_qualified = (edge.server.strip_prefix(&address.0)).is_some_and(|rest| rest.starts_with(" ("));
-        let server = if edge.connection == ConnectionType::Database && !address.0.is_empty() && !is_qualified {
+        let keeps_name = is_qualified || address.0.is_empty() || edge.server == current_system_name(&address.0);
+        let server = if edge.connection == ConnectionType::Database && !keeps_name {
             address.0.clone()
         } else {
             edge.server.into_owned()
