@@ -146,6 +146,15 @@ impl QueryCaveats {
         set_bits(&self.0.sampling_signs, signs.0);
     }
 
+    /// Removes the signs and the estimate of sampling that `all_spans` lacks. That must cover every counted span.
+    pub fn limit_sampling_to(&self, all_spans: &Self) {
+        let signs = all_spans.sampling_signs();
+        self.0.sampling_signs.fetch_and(signs.0, Ordering::Release);
+        if !all_spans.has_estimate(Estimate::Sampled) {
+            self.0.estimates.fetch_and(!Estimate::Sampled.bit(), Ordering::Release);
+        }
+    }
+
     pub fn sampling_signs(&self) -> SamplingSigns {
         SamplingSigns(self.0.sampling_signs.load(Ordering::Acquire))
     }

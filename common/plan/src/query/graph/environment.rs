@@ -8,7 +8,7 @@ use super::{CallKey, CallSide, KEY_PREFIX_LEN};
 use crate::contract::QueryError;
 use crate::query::eval::{self, ColumnValue, CompiledFilter};
 use crate::query::{
-    AggregateGroups, AttrLevel, Column, ColumnAccess, GroupKeyValue, QueryPlan, QueryShape, SpanFilter,
+    AggregateGroups, AttrLevel, Column, ColumnAccess, GroupKeyValue, Predicate, QueryPlan, QueryShape, SpanFilter,
 };
 use common_model::value::AttrValue;
 
@@ -98,22 +98,66 @@ impl CallEnvironments {
     pub fn apply(&self, groups: AggregateGroups) -> AggregateGroups {
         let width = self.key_indexes.len();
         groups.regroup(width, |key| {
-            let &[client, old_client, call, old_call] = key.get(width..)? else {
-                return None;
-            };
-            let is_unset = |value| matches!(value, GroupKeyValue::Missing | GroupKeyValue::Text(""));
-            let environment = if is_unset(client) && is_unset(old_client) {
-                [call, old_call]
-            } else {
-                [client, old_client]
-            };
+            let environment = self.selected_environment(key)?;
             let mut new_key = Vec::new();
             for (value, index) in key.iter().zip(&self.key_indexes) {
                 index.map_or(*value, |index| environment[index]).write(&mut new_key);
             }
-            eval::matches(&self.condition, &EnvironmentValues(environment)).then_some(new_key)
+            Some(new_key)
         })
     }
+
+    /// Returns a filter that matches at least the spans that represent the selected calls among `groups`, the result of
+    /// the rewritten plan. Returns `None` if all calls are selected, or if an environment is no text.
+    pub fn selected_spans(&self, groups: &AggregateGroups) -> Option<SpanFilter> {
+        let mut environments = Vec::new();
+        let mut are_all_selected = true;
+        for group in 0..groups.len() {
+            let key = Vec::from_iter(groups.key(group));
+            let of_span = *key.last_chunk::<2>()?;
+            if self.selected_environment(&key).is_none() {
+                are_all_selected = false;
+            } else if !environments.contains(&of_span) {
+                environments.push(of_span);
+            }
+        }
+        let filters: Option<Vec<SpanFilter>> = environments.into_iter().map(environment_filter).collect();
+        filters.filter(|_| !are_all_selected).map(SpanFilter::or)
+    }
+
+    /// Returns the environment of the calls with this key of the rewritten plan, if it matches the condition.
+    fn selected_environment<'k>(&self, key: &[GroupKeyValue<'k>]) -> Option<[GroupKeyValue<'k>; 2]> {
+        let &[client, old_client, call, old_call] = key.get(self.key_indexes.len()..)? else {
+            return None;
+        };
+        let environment = if is_unset(client) && is_unset(old_client) {
+            [call, old_call]
+        } else {
+            [client, old_client]
+        };
+        eval::matches(&self.condition, &EnvironmentValues(environment)).then_some(environment)
+    }
+}
+
+fn is_unset(value: GroupKeyValue<'_>) -> bool {
+    matches!(value, GroupKeyValue::Missing | GroupKeyValue::Text(""))
+}
+
+/// Returns a filter for the spans that have these values of the [`ENVIRONMENT_KEYS`], or `None` if one is no text.
+fn environment_filter(values: [GroupKeyValue<'_>; 2]) -> Option<SpanFilter> {
+    let mut filter = SpanFilter::All;
+    for (key, value) in ENVIRONMENT_KEYS.into_iter().zip(values) {
+        let column = Column::resource(key);
+        filter = filter.and(match value {
+            _ if is_unset(value) => {
+                let is_empty = SpanFilter::text_equals(column.clone(), "");
+                SpanFilter::or(vec![!SpanFilter::Test(column, Predicate::Exists), is_empty])
+            }
+            GroupKeyValue::Text(text) => SpanFilter::text_equals(column, text),
+            _ => return None,
+        });
+    }
+    Some(filter)
 }
 
 /// The value of each of the [`ENVIRONMENT_KEYS`].

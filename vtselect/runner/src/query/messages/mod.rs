@@ -13,14 +13,14 @@ mod tests;
 use common_macros::boxed_async;
 use common_model::span::Span;
 use common_model::time::TimeRange;
-use common_plan::contract::{Estimate, QueryContext, QueryError, QueryResultStream, SpanSource, collect};
+use common_plan::contract::{Estimate, QueryCaveats, QueryContext, QueryError, QueryResultStream, SpanSource, collect};
 use common_plan::query::graph::{
     CallEnvironments, CallFunction, CallGroup, ConnectionType, ServiceGraphQuery, message_link_filter, name_databases,
 };
 use common_plan::query::states::State;
 use common_plan::query::{
-    AggregateGroups, Column, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery,
-    ScanStats, SpanField, SpanFilter,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, QueryPlan, QueryResult, QueryShape, ResultRowBatch,
+    RowOrder, RowProjection, RowsQuery, ScanStats, SpanField, SpanFilter,
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use receipts::{MessageReceiptSet, MessageSenders, trace_id_filter};
@@ -85,7 +85,7 @@ struct MessageLinkResolver {
 
 impl MessageLinkResolver {
     async fn resolve(mut self, graph_query: ServiceGraphQuery, max_links: u64) -> Result<QueryResult, QueryError> {
-        let mut groups = self.query_graph(graph_query.clone()).await?;
+        let mut groups = self.query_calls(graph_query.clone()).await?;
         let calls = CallGroup::all(&groups).filter(|edge| edge.connection != ConnectionType::Linked);
         let calls: Vec<usize> = calls.map(|edge| edge.group).collect();
         if calls.len() < groups.len() {
@@ -106,13 +106,53 @@ impl MessageLinkResolver {
         Ok(QueryResult::Groups { groups, stats })
     }
 
+    /// Like [`Self::query_graph`], but the calls of other environments leave no caveats about sampling.
+    async fn query_calls(&mut self, graph_query: ServiceGraphQuery) -> Result<AggregateGroups, QueryError> {
+        if self.environments.is_none() {
+            return self.query_graph(graph_query, self.context.child()).await;
+        }
+        let attempt = self.context.auxiliary();
+        let groups = self.query_graph(graph_query, attempt.clone()).await?;
+        let caveats = attempt.caveats();
+        if (caveats.has_estimate(Estimate::Sampled) || caveats.sampling_signs().warning().is_some())
+            && let Some(environments) = &self.environments
+            && let Some(filter) = environments.selected_spans(&groups)
+            && let Some(of_selected) = self.caveats_of_count(filter).await
+        {
+            caveats.limit_sampling_to(&of_selected);
+        }
+        self.context.caveats().include(caveats);
+        Ok(groups)
+    }
+
+    /// Returns the caveats of counting the plan's spans that match `filter`, or `None` if some cannot be read.
+    async fn caveats_of_count(&self, filter: SpanFilter) -> Option<QueryCaveats> {
+        let count = QueryPlan {
+            tenant: self.plan.tenant,
+            range: self.plan.range,
+            filter: self.plan.filter.clone().and(filter),
+            shape: QueryShape::Aggregate(AggregateQuery {
+                by: Vec::new(),
+                functions: vec![AggregateFunction::count(None)],
+            }),
+        };
+        let probe = self.context.scoped().auxiliary();
+        collect(&*self.source, count, probe.clone()).await.ok()?;
+        let caveats = probe.caveats();
+        caveats.missing_data_cause().is_none().then(|| caveats.clone())
+    }
+
     /// Returns the graph as the stores compute it, with links unresolved.
-    async fn query_graph(&mut self, graph_query: ServiceGraphQuery) -> Result<AggregateGroups, QueryError> {
+    async fn query_graph(
+        &mut self,
+        graph_query: ServiceGraphQuery,
+        context: QueryContext,
+    ) -> Result<AggregateGroups, QueryError> {
         let plan = QueryPlan {
             shape: QueryShape::ServiceGraph(graph_query),
             ..self.plan.clone()
         };
-        let QueryResult::Groups { groups, stats } = collect(&*self.source, plan, self.context.child()).await? else {
+        let QueryResult::Groups { groups, stats } = collect(&*self.source, plan, context).await? else {
             return Err(QueryError::Storage("the storage response has no calls".to_owned()));
         };
         self.stats.add(&stats);
@@ -124,7 +164,7 @@ impl MessageLinkResolver {
             by: Vec::new(),
             functions: vec![CallFunction::Calls],
         };
-        let groups = self.query_graph(count_query).await?;
+        let groups = self.query_graph(count_query, self.context.child()).await?;
         let mut links = BTreeMap::new();
         for edge in CallGroup::all(&groups).filter(|edge| edge.connection == ConnectionType::Linked) {
             if let [State::Count(count)] = groups.group_states(edge.group).as_slice() {
