@@ -122,7 +122,7 @@ impl CallEnvironments {
             }
         }
         let filters: Option<Vec<SpanFilter>> = environments.into_iter().map(environment_filter).collect();
-        filters.filter(|_| !are_all_selected).map(SpanFilter::or)
+        filters.filter(|_| !are_all_selected).map(SpanFilter::Or)
     }
 
     /// Returns the environment of the calls with this key of the rewritten plan, if it matches the condition.
@@ -151,7 +151,7 @@ fn environment_filter(values: [GroupKeyValue<'_>; 2]) -> Option<SpanFilter> {
         filter = filter.and(match value {
             _ if is_unset(value) => {
                 let is_empty = SpanFilter::text_equals(column.clone(), "");
-                SpanFilter::or(vec![!SpanFilter::Test(column, Predicate::Exists), is_empty])
+                SpanFilter::Or(vec![!SpanFilter::Test(column, Predicate::Exists), is_empty])
             }
             GroupKeyValue::Text(text) => SpanFilter::text_equals(column, text),
             _ => return None,
