@@ -7,6 +7,15 @@ use tests::cluster::Cluster;
 use tests::documents::OperatorShell;
 use tests::load::Workload;
 
+/// The request is refused during an election, and until the leader of a new cluster has heard from all nodes at once.
+fn accept_loss(cluster: &Cluster) {
+    let accept = json!({ "accept_loss": true }).to_string();
+    cluster.wait("the acceptance is requested", || {
+        let (status, _) = cluster.storage[0].admin_request("/cluster/repair", "application/json", accept.as_bytes());
+        status == 200
+    });
+}
+
 #[test]
 fn lost_spans_are_reported_as_missing_until_the_loss_is_accepted() {
     let _turn = under_load::acquire_cluster_permit();
@@ -56,7 +65,7 @@ fn spans_written_after_the_only_replica_was_lost_are_kept() {
     cluster.wait("other nodes store hints for the stopped node", || has_hints(&cluster));
     cluster.storage[1].start_again();
     wait_for_loss(&cluster);
-    cluster.admin_request("/cluster/repair", &json!({ "accept_loss": true }));
+    accept_loss(&cluster);
     wait_for_counts(&cluster, &load);
     load.check(&cluster.select[0]);
 }
@@ -84,11 +93,7 @@ fn copies_on_former_owners_are_saved_before_they_are_reclaimed() {
     cluster.admin_request("/cluster/transfers/reclaim", &Value::Null);
     cluster.admin_request("/cluster/transfers/pause", &Value::Null);
     cluster.storage[1].kill();
-    let accept = json!({ "accept_loss": true }).to_string();
-    cluster.wait("the acceptance is requested", || {
-        let (status, _) = cluster.storage[0].admin_request("/cluster/repair", "application/json", accept.as_bytes());
-        status == 200
-    });
+    accept_loss(&cluster);
     cluster.storage[1].start_again();
     let reclaimable_bytes = || cluster.storage[1].metric("vt_storage_reclaimable_bytes");
     cluster.wait("the copies are still there", || reclaimable_bytes() > Some(0.0));
@@ -156,7 +161,7 @@ fn removed_node_returns_with_the_hints_that_are_the_only_copy() {
 
     cluster.storage[2].start_again();
     cluster.wait("the holder has rejoined", || member_count(&cluster) == Some(3));
-    cluster.admin_request("/cluster/repair", &json!({ "accept_loss": true }));
+    accept_loss(&cluster);
     wait_for_counts(&cluster, &load);
     load.check(&cluster.select[0]);
 }
