@@ -35,6 +35,8 @@ pub enum Step {
     BuildRollups,
     /// Fails unless queries take spans and calls from rollups.
     ExpectRollups,
+    /// Compares all plans over the last five minutes.
+    CompareRecent,
     /// Restarts a node without a flush.
     Restart {
         node: usize,
@@ -158,6 +160,28 @@ pub fn reclaim_after_updates() -> Vec<Step> {
         Step::Update { percent: 20 },
         Step::BuildRollups,
         Step::Cluster(ClusterStep::Reclaim),
+    ]
+}
+
+/// Producers fail after a join, so they have records on both sides of it. These start far from the consumers: earlier,
+/// or later if their clock is ahead.
+pub fn update_distant_producers(queue_wait_secs: u64, clock_ahead_secs: u64) -> Vec<Step> {
+    let burst = Burst {
+        queue_wait_secs,
+        clock_ahead: Some(("orders", clock_ahead_secs)),
+        ..Burst::punctual(96)
+    };
+    vec![
+        Step::Traffic(burst),
+        Step::Flush,
+        Step::Cluster(ClusterStep::Join),
+        Step::Update { percent: 100 },
+        Step::Wait { secs: queue_wait_secs },
+        Step::CompareRecent,
+        Step::Cluster(ClusterStep::Rebalance),
+        Step::CompareRecent,
+        Step::Cluster(ClusterStep::Verify),
+        Step::CompareRecent,
     ]
 }
 

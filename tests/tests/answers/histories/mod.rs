@@ -71,3 +71,13 @@ fn a_join_keeps_the_calls_of_queued_messages() {
 fn a_reclaim_counts_the_calls_of_updated_spans_once() {
     run::run(&History::scripted(history::reclaim_after_updates()));
 }
+
+#[test]
+fn records_long_before_the_range_are_merged() {
+    run::run(&History::scripted(history::update_distant_producers(93_600, 0)));
+}
+
+#[test]
+fn records_long_after_the_range_are_merged() {
+    run::run(&History::scripted(history::update_distant_producers(3_600, 10_800)));
+}

@@ -38,6 +38,21 @@ pub fn spans_by_service() -> QueryPlan {
     span_metrics(SpanFilter::All, vec![Column::service().into()], &[])
 }
 
+/// Searches for the spans below a failed one.
+pub fn below_failures() -> QueryPlan {
+    let sides = [failed_filter(), SpanFilter::All].map(SpanSelector::Spans);
+    let selector = SpanSelector::Related {
+        relation: SpanRelation::Descendant,
+        mode: RelationMode::Related,
+        sides: Box::new(sides.into()),
+    };
+    let query = SummariesQuery {
+        stages: vec![SpanSetStage::Select(selector)],
+        ..SummariesQuery::new(10_000, TraceOrder::Newest, 3, Vec::new())
+    };
+    plan(SpanFilter::All, QueryShape::Summaries(query))
+}
+
 /// Returns plans of every kind, with random ranges around the `spans`.
 pub fn all(random: &mut Random, spans: &[Span]) -> Vec<QueryPlan> {
     let time = GroupKey {

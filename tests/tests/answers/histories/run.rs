@@ -11,6 +11,7 @@ use common_memory_store::{evaluate_plan, spans_within_horizon};
 use common_model::date::Date;
 use common_model::span::Span;
 use common_model::span::dedup::deduplicate;
+use common_model::time::TimeRange;
 use common_plan::contract::{QueryContext, collect};
 use common_plan::query::graph::ServiceGraphQuery;
 use common_plan::query::traces::TraceHorizon;
@@ -94,6 +95,7 @@ impl Run {
             Step::RecordNeighbors => deployment.record_neighbors(),
             Step::BuildRollups => deployment.build_rollups().await,
             Step::ExpectRollups => self.expect_rollups().await,
+            Step::CompareRecent => self.compare_recent().await,
             Step::Restart { node } => deployment.restart(deployment.nth_node(node)),
             Step::Trash { earlier_days } => {
                 let day = self.traffic.now().day().saturating_sub(earlier_days);
@@ -134,6 +136,16 @@ impl Run {
     async fn expect_rollups(&mut self) {
         for plan in [plans::spans_by_service(), plans::graph(ServiceGraphQuery::summary())] {
             assert!(self.compare(&plan, None).await > 0, "no rollup serves {plan:?}");
+        }
+    }
+
+    async fn compare_recent(&mut self) {
+        let now = self.traffic.now();
+        let range = TimeRange::new(now.saturating_sub(Duration::from_mins(5)), now);
+        let mut plans = plans::all(&mut self.random, &self.stored);
+        plans.push(plans::below_failures());
+        for plan in plans {
+            self.compare(&QueryPlan { range, ..plan }, None).await;
         }
     }
 

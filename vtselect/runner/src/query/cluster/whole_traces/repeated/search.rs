@@ -14,17 +14,15 @@ use common_model::ids::{TenantId, TraceId};
 use common_model::threshold::Threshold;
 use common_model::time::TimeRange;
 use common_plan::contract::{PlanOptions, QueryError};
-use common_plan::query::graph::CHILD_SEARCH_MARGIN;
-use common_plan::query::parts::{RestrictedQuery, TimeRanges, TraceGrouping};
+use common_plan::query::parts::TimeRanges;
 use common_plan::query::states::State;
-use common_plan::query::traces::TraceHorizon;
+use common_plan::query::traces::{SearchRange, TraceHorizon};
 use common_plan::query::{
-    AggregateFunction, AggregateQuery, Column, FunctionKind, Predicate, QueryPlan, QueryResult, QueryShape, SpanField,
-    SpanFilter, TextMatch,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, Predicate, QueryPlan, QueryResult,
+    QueryShape, SpanField, SpanFilter, TextMatch,
 };
 use futures::future::try_join_all;
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 /// Maximum number of traces that one plan leaves out. Their ids take a third of the size that an encoded plan may have.
 const MAX_REPEATED_TRACES: usize = 1 << 15;
@@ -60,6 +58,7 @@ pub(super) async fn find(
     if extent.is_empty() {
         return Ok(None);
     }
+    let range = SearchRange::for_plan(plan, &fanout.output.context);
     let fanout = &without_plan_options(fanout);
     let split = SplitParts::new(load_parts(fanout, plan, &extent, &boundaries).await?, plan, plan.range);
     let is_newest = |part: &SplitPart| part.last_epoch() == Some(LOCAL_EPOCHS.1);
@@ -77,8 +76,13 @@ pub(super) async fn find(
         repeated.starts = overlap;
         let crossing = duplicates::find(fanout, &split, &starts).await?;
         let crossing = in_slot_order(&crossing);
+        let is_in_range = plan.range.contains(overlap.start) && plan.range.contains(overlap.end);
+        let may_be_unrelated = plan.shape.needs_whole_traces() && !is_in_range;
         for batch in crossing.chunks(TRACES_PER_COUNT.get()) {
-            let found = with_repeated_ids(fanout, plan.tenant, &extent, batch, overlap).await?;
+            let mut found = with_repeated_ids(fanout, plan.tenant, &extent, batch, overlap).await?;
+            if may_be_unrelated && !found.is_empty() {
+                found = with_record_in(fanout, plan.tenant, &extent, &found, range).await?;
+            }
             repeated.traces.extend(found);
             if repeated.traces.len() > MAX_REPEATED_TRACES {
                 return Err(Interruption::TooManyTraces);
@@ -114,7 +118,7 @@ pub(super) fn without_plan_options(fanout: &FanoutContext) -> FanoutContext {
 }
 
 /// Returns the parts that have relevant spans. Halving skips the ranges of epochs without any, which can be very long.
-/// The newest part is skipped if it would be the only one, as for most queries of recent spans.
+/// The newest part is skipped if it would be the only one, as for most metrics of recent spans.
 async fn load_parts(
     fanout: &FanoutContext,
     plan: &QueryPlan,
@@ -152,17 +156,39 @@ async fn load_parts(
 
 /// Returns the times at which another record of a span in `part` can start, if that span can affect `plan`.
 fn relevant_starts(plan: &QueryPlan, part: &SplitPart) -> TimeRanges {
-    let margin = match &plan.shape {
-        QueryShape::ServiceGraph(_)
-        | QueryShape::Restricted(RestrictedQuery {
-            grouping: TraceGrouping::Calls(_),
-            ..
-        }) => CHILD_SEARCH_MARGIN,
-        shape if shape.needs_whole_traces() => part.inventory.max_trace_duration.unwrap_or(Duration::MAX),
-        _ => MAX_START_ERROR,
-    };
     let starts = part.starts().widened(MAX_START_ERROR, MAX_START_ERROR);
-    starts.intersection(&plan.range.widened(margin).into())
+    // A caller, or a span that a condition sees, can be at any distance from the range.
+    if plan.shape.needs_whole_traces() {
+        return starts;
+    }
+    starts.intersection(&plan.range.widened(MAX_START_ERROR).into())
+}
+
+/// Returns those of `traces` that have a record in `range`.
+async fn with_record_in(
+    fanout: &FanoutContext,
+    tenant: TenantId,
+    extent: &Extent,
+    traces: &[TraceId],
+    range: SearchRange,
+) -> Result<Vec<TraceId>, QueryError> {
+    let plan = QueryPlan {
+        tenant,
+        range: range.starts(u64::MAX),
+        filter: trace_filter(traces).and(range.to_filter()),
+        shape: QueryShape::Aggregate(AggregateQuery {
+            by: vec![Column::Field(SpanField::TraceId).into()],
+            functions: vec![AggregateFunction::count(None)],
+        }),
+    };
+    let extent = extent.within(&slots_of_traces(traces, extent.slots));
+    let (result, _memory) = fanout.collect(plan, None, extent).await?;
+    let groups = result.into_groups()?;
+    Ok((0..groups.len()).filter_map(|group| trace_of(&groups, group)).collect())
+}
+
+fn trace_of(groups: &AggregateGroups, group: usize) -> Option<TraceId> {
+    groups.key(group).next()?.text().parse().ok()
 }
 
 /// Returns those of `traces` that have more records than span ids within `starts`.
@@ -188,8 +214,8 @@ async fn with_repeated_ids(
         [State::Count(records), State::Uniq(ids)] => records.get() > ids.count(),
         _ => false,
     };
-    let trace_of = |group: usize| groups.key(group).next()?.text().parse::<TraceId>().ok();
-    Ok((0..groups.len()).filter(has_repeats).filter_map(trace_of).collect())
+    let repeated = (0..groups.len()).filter(has_repeats);
+    Ok(repeated.filter_map(|group| trace_of(&groups, group)).collect())
 }
 
 /// Runs a plan of this shape on the records of `traces` within `starts`.
