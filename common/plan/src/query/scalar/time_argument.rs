@@ -4,7 +4,7 @@
 //! identifies its unit, so every API accepts all units. A number that is a plausible time in none of them is rejected,
 //! because the query would silently cover the wrong range.
 
-use super::{SECOND, format_rfc3339_seconds, parse_duration, parse_rfc3339_url_param};
+use super::{DAY, SECOND, format_rfc3339_seconds, parse_duration, parse_rfc3339_url_param};
 use common_model::date::Date;
 use common_model::pasted::trim_pasted;
 use common_model::time::UnixNanos;
@@ -15,6 +15,8 @@ const EARLIEST_PLAUSIBLE: i64 = 315_532_800 * SECOND;
 const LATEST_PLAUSIBLE: i64 = u32::MAX as i64 * SECOND;
 /// Clients send 0 or 1 for "since the beginning", and Grafana's health check evaluates a query at second 4.
 const PLACEHOLDERS: std::ops::Range<i64> = 0..10 * SECOND;
+/// A client that takes a timestamp for one in a smaller unit formats a time in 1970, but after its first second.
+const FORMATTED_IN_WRONG_UNIT: std::ops::Range<i64> = SECOND..365 * DAY;
 const MAX_QUOTED_CHARS: usize = 80;
 
 const FORMS: &str = "a time such as 2026-12-20T08:00:00Z, a date such as 2026-12-20, a Unix timestamp such as \
@@ -67,8 +69,7 @@ impl TimeArgument {
         let (nanos, is_plausible) = if let Some(nanos) = parse_signed_timestamp(text) {
             (nanos, role.accepts_number(nanos))
         } else if let Some(nanos) = parse_rfc3339_url_param(text) {
-            // A client that takes seconds for milliseconds formats a time in January 1970.
-            (nanos, role == TimeRole::Start || nanos >= EARLIEST_PLAUSIBLE)
+            (nanos, role.accepts_formatted(nanos))
         } else {
             let offset = parse_relative(text).ok_or_else(|| TimeError::UnknownForm(excerpt()))?;
             return Ok(Self::Relative(offset));
@@ -98,6 +99,15 @@ impl TimeRole {
             Self::Exact => false,
         };
         is_unbounded || (EARLIEST_PLAUSIBLE..=LATEST_PLAUSIBLE).contains(&nanos)
+    }
+
+    fn accepts_formatted(self, nanos: i64) -> bool {
+        match self {
+            Self::Start => true,
+            // The period before a very long range ends at its start, which may be the first moment of 1970.
+            Self::End => nanos >= 0 && !FORMATTED_IN_WRONG_UNIT.contains(&nanos),
+            Self::Exact => nanos >= EARLIEST_PLAUSIBLE,
+        }
     }
 }
 
@@ -252,6 +262,19 @@ mod tests {
                 assert_eq!(read(text, role).ok(), expected, "{text} as {role:?}");
             }
         }
+    }
+
+    #[test]
+    fn the_period_before_a_very_long_range_has_a_valid_end() {
+        for (text, nanos) in [
+            ("1970-01-01T00:00:00Z", 0),
+            ("1970-01-01T00:00:00.000000001Z", 1),
+            ("1977-01-01T00:00:00Z", 220_924_800_000_000_000),
+        ] {
+            assert_eq!(read(text, End), Ok(UnixNanos(nanos)));
+            assert!(read(text, Exact).is_err(), "{text}");
+        }
+        assert!(read("1970-01-01T00:00:01.8Z", End).is_err());
     }
 
     #[test]
