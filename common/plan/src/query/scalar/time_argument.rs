@@ -15,7 +15,7 @@ const EARLIEST_PLAUSIBLE: i64 = 315_532_800 * SECOND;
 const LATEST_PLAUSIBLE: i64 = u32::MAX as i64 * SECOND;
 /// Clients send 0 or 1 for "since the beginning", and Grafana's health check evaluates a query at second 4.
 const PLACEHOLDERS: std::ops::Range<i64> = 0..10 * SECOND;
-/// A client that takes a timestamp for one in a smaller unit formats a time in 1970, but after its first second.
+/// A client that mistakes seconds for milliseconds, or for a smaller unit, formats today as a time in this part of 1970.
 const FORMATTED_IN_WRONG_UNIT: std::ops::Range<i64> = SECOND..365 * DAY;
 const MAX_QUOTED_CHARS: usize = 80;
 
