@@ -69,7 +69,11 @@ fn check_lists(client: &Client, range: &str) {
     let list = client.get_json(&format!("/select/logsql/traces?query=*&order=newest&{range}"));
     let huge = find(&list["traces"], "trace_id", HUGE);
     assert_eq!((&huge["spans"], &huge["orphans"]), (&json!(huge_spans()), &json!(0)));
-    for query in ["%7B%7D", "%7Bkind%3Dclient%7D%3E%7Bkind%3Dserver%7D"] {
+    // Grafana would not show that the relations of the huge trace are inexact.
+    let structural = "%7Bkind%3Dclient%7D%3E%7Bkind%3Dserver%7D";
+    let (status, error) = client.get(&format!("/select/tempo/api/search?q={structural}&{range}"));
+    assert!(status == 502 && error.contains(&warning()), "{status} {error}");
+    for query in ["%7B%7D".to_owned(), format!("{structural}&allow_partial_response=1")] {
         let found = client.get_json(&format!("/select/tempo/api/search?q={query}&{range}"));
         find(&found["traces"], "traceID", SMALL);
         let huge = find(&found["traces"], "traceID", HUGE);

@@ -51,10 +51,8 @@ fn set_bits(target: &AtomicU32, bits: u32) {
 impl QueryCaveats {
     /// Returns all caveats so far, most serious first.
     pub fn list(&self) -> Vec<Caveat> {
-        let truncation = self.0.truncated_traces.lock().first_key_value().map(|(trace, spans)| {
-            let cause = truncation_cause(*trace, *spans);
-            format!("{cause}: results for this trace may be incomplete")
-        });
+        let cause = self.first_truncation_cause();
+        let truncation = cause.map(|cause| format!("{cause}: results for this trace may be incomplete"));
         let mut caveats = self.added();
         caveats.extend(self.out_of_scope().into_iter().map(|message| Caveat {
             reason: CaveatReason::OmittedData,
@@ -196,6 +194,13 @@ impl QueryCaveats {
     /// Returns the truncated traces, each with its number of stored spans.
     pub fn truncated_traces(&self) -> BTreeMap<TraceId, u64> {
         self.0.truncated_traces.lock().clone()
+    }
+
+    /// Names one of the truncated traces; `None` if there are none.
+    pub fn first_truncation_cause(&self) -> Option<String> {
+        let traces = self.0.truncated_traces.lock();
+        let (trace, spans) = traces.first_key_value()?;
+        Some(truncation_cause(*trace, *spans))
     }
 
     /// The warning to return with a trace; `None` if it was not truncated.

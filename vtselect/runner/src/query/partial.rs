@@ -72,7 +72,8 @@ impl AllowPartial {
     }
 }
 
-/// Fails the plans that omit data. Stores only add a caveat if a retry would not help.
+/// Fails the plans that omit data, or evaluate a huge trace inexactly. Stores only add a caveat if a retry would not
+/// help.
 pub(super) struct ExactSource(pub Arc<dyn SpanSource>);
 
 #[boxed_async]
@@ -82,12 +83,16 @@ impl SpanSource for ExactSource {
         if matches!(plan.shape, QueryShape::Catalog(_)) {
             return self.0.query(plan, context).await;
         }
+        // Other plans return a truncated trace with its own warning.
+        let needs_whole_traces = plan.shape.needs_whole_traces();
         let caveats = context.caveats().clone();
         let parts = self.0.query(plan, context).await?;
         // A reader may stop after any part, and there may be none.
         let parts_and_end = parts.map(Some).chain(stream::iter([None]));
         let checked = parts_and_end.filter_map(move |part| {
-            let failure = caveats.missing_data_cause().map(|cause| Err(inexact_error(&cause)));
+            let truncation = caveats.first_truncation_cause().filter(|_| needs_whole_traces);
+            let cause = caveats.missing_data_cause().or(truncation);
+            let failure = cause.map(|cause| Err(inexact_error(&cause)));
             ready(failure.or(part))
         });
         Ok(checked.boxed())

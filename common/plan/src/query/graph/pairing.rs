@@ -55,6 +55,22 @@ impl PairedCall {
     pub fn span_index(&self) -> u32 {
         self.server.or(self.client).unwrap_or_default()
     }
+
+    /// True if a call that was found in a `part` of a trace is also a call of the whole trace. The others follow from
+    /// the absence of some span, which the rest of the trace may have.
+    pub fn is_certain(&self, part: &[GraphSpan]) -> bool {
+        let is_incoming = |index: Option<u32>| {
+            let span = index.and_then(|index| part.get(index as usize));
+            span.is_some_and(GraphSpan::is_incoming)
+        };
+        match self.connection {
+            ConnectionType::Database | ConnectionType::Linked => true,
+            ConnectionType::FromOutside | ConnectionType::ToOutside => false,
+            ConnectionType::Direct | ConnectionType::Messaging => {
+                is_incoming(self.server) && (self.has_client_timing || is_incoming(self.client))
+            }
+        }
+    }
 }
 
 impl GraphSpan {

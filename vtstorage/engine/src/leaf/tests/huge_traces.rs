@@ -1,10 +1,10 @@
 //! Runs plans beside a trace that is several times larger than their memory limit.
 
-use super::{SpanLayout, comparable, plan, run_plan, view};
+use super::{SpanLayout, comparable, plan, run_plan, view, view_with_epochs};
 use crate::leaf::aggregate::tests::{self as aggregates, groups};
 use crate::leaf::testing::NOON;
 use crate::store::StoreView;
-use common_model::ids::{SpanId, TraceId};
+use common_model::ids::{Epoch, SpanId, TraceId};
 use common_model::span::{Resource, SERVICE_NAME, Span, SpanKind, StatusCode, Trace};
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::Attribute;
@@ -281,4 +281,48 @@ fn the_service_graph_is_exact_for_other_traces_and_inexact_calls_are_not_cached(
     assert!(0 < batch && batch < expected[1], "{batch}");
     let exact = run_plan(&plan, &view, QueryContext::unlimited()).unwrap();
     assert_eq!(calls(exact), expected);
+}
+
+/// Returns the number of calls to `server` that a service graph finds within the memory limit.
+fn calls_to(server: &str, view: &StoreView, memory_limit: usize) -> u64 {
+    let plan = everything(QueryShape::ServiceGraph(ServiceGraphQuery::summary()));
+    let result = run_plan(&plan, view, context(memory_limit, usize::MAX)).unwrap();
+    let edges = ServiceEdge::all(&groups(result));
+    let edges = edges.iter().filter(|edge| edge.server == server);
+    edges.map(|edge| edge.calls).sum()
+}
+
+#[test]
+fn a_callee_in_another_piece_causes_no_call_to_a_virtual_node() {
+    // These spans fill the tree up to a level of servers, so each client span has a callee.
+    let mut spans = tree(HUGE, "batch", 21_845);
+    for span in spans.iter_mut().filter(|span| span.kind == SpanKind::CLIENT) {
+        span.attributes = vec![Attribute::new("peer.service", "partner")];
+    }
+    for layout in LAYOUTS {
+        let view = view(&spans, layout);
+        assert_eq!(calls_to("partner", &view, 1 << 20), 0);
+        assert!(calls_to("batch-server", &view, 1 << 20) > 0);
+    }
+}
+
+#[test]
+fn a_piece_has_as_many_blocks_as_fit_into_memory() {
+    let view = view(&spans(), LAYOUTS[1]);
+    let calls = [1 << 20, 3 << 20, usize::MAX].map(|limit| calls_to("batch-server", &view, limit));
+    assert!(calls[0] < calls[1] && calls[1] < calls[2], "{calls:?}");
+}
+
+#[test]
+fn a_call_that_is_repeated_in_another_piece_counts_once() {
+    let spans = tree(HUGE, "batch", HUGE_SPANS);
+    let half = SpanLayout {
+        blocks: 4,
+        ..LAYOUTS[0]
+    };
+    let once = calls_to("batch-server", &view(&spans, half), 2 << 20);
+    let repeated = [spans.clone(), spans].concat();
+    let view = view_with_epochs(&repeated, LAYOUTS[0], |part| Epoch(u32::from(part >= 5)));
+    assert!(once > 0);
+    assert_eq!(calls_to("batch-server", &view, 2 << 20), once);
 }

@@ -2,13 +2,13 @@
 //!
 //! The split traces are loaded and joined in as many steps as the query's free memory requires. Memory usage therefore
 //! depends neither on the time range nor on how many blocks a trace is spread over. A single trace that does not fit is
-//! joined within each target, if the plan has a trace limit. For a rollup, its targets are reported instead.
+//! joined in pieces, if the plan has a trace limit. For a rollup, its targets are reported instead.
 
 use super::cache::{self, CachedCalls};
 use super::fragments::LoadedFragments;
 use super::join::FragmentJoin;
 use super::values::ValueInterner;
-use super::{MEMORY_PURPOSE, RunningGraphQuery, SourceCalls, local, map_in_parallel};
+use super::{MEMORY_PURPOSE, RunningGraphQuery, SourceCalls, local, map_in_parallel, pieces};
 use crate::leaf::fragments::{FragmentSearch, NumberedTraces, TraceFragment, fitting_prefix_len};
 use crate::leaf::query::LeafQuery;
 use common_model::date::Date;
@@ -190,9 +190,9 @@ impl JoinBatch {
                 self.report_huge_trace(&traces);
                 return Ok(());
             }
-            return self.join_within_targets(&traces, spans, calls);
+            return self.join_in_pieces(&traces, spans, calls);
         }
-        self.join_sources(traces, 0..self.sources.len(), spans, calls)
+        self.join_sources(traces, None, spans, calls)
     }
 
     /// True if a trace with so many spans need not be joined as a whole. The rest of the memory is left for the
@@ -215,21 +215,21 @@ impl JoinBatch {
         }
     }
 
-    /// Adds the calls of one trace whose caller and callee are in the same target.
-    fn join_within_targets(
+    /// Adds the calls of one trace that its [`pieces`] show with certainty.
+    fn join_in_pieces(
         self: &Arc<Self>,
         trace: &Range<u32>,
         trace_spans: usize,
         calls: &Arc<Vec<Mutex<SourceCalls>>>,
     ) -> Result<(), StorageError> {
-        for (index, (target, target_calls)) in self.sources.iter().zip(calls.iter()).enumerate() {
-            let Some(fragment) = TraceFragment::within(&target.fragments, trace).first() else {
-                continue;
-            };
+        for (target, target_calls) in self.sources.iter().zip(calls.iter()) {
             // Cached calls would also be used by queries that need exact ones, and would come without the warning.
-            target_calls.lock().is_complete = false;
-            if !self.is_too_large(fragment.rows.len()) {
-                self.join_sources(trace.clone(), index..index + 1, fragment.rows.len(), calls)?;
+            target_calls.lock().is_complete &= TraceFragment::within(&target.fragments, trace).is_empty();
+        }
+        for piece in pieces::split_trace(&self.graph.query, &self.sources, trace, spans_per_step(&self.graph)) {
+            let has_target = piece.sources.iter().any(|source| *source < self.target_count);
+            if has_target && !self.is_too_large(piece.spans) {
+                self.join_sources(trace.clone(), Some(piece.sources), piece.spans, calls)?;
             }
         }
         let caveats = self.graph.query.context.caveats();
@@ -237,11 +237,11 @@ impl JoinBatch {
         Ok(())
     }
 
-    /// Joins the fragments of `traces` in the `included` sources, which have so many spans.
+    /// Joins the fragments of `traces` in all sources, or in those of a `piece`. They have so many spans.
     fn join_sources(
         self: &Arc<Self>,
         traces: Range<u32>,
-        included: Range<usize>,
+        piece: Option<Vec<usize>>,
         spans: usize,
         calls: &Arc<Vec<Mutex<SourceCalls>>>,
     ) -> Result<(), StorageError> {
@@ -254,12 +254,13 @@ impl JoinBatch {
 
         let values = Arc::new(Mutex::new(ValueInterner::new()));
         let with_versions = self.has_several_epochs();
+        let is_piece = piece.is_some();
         let sources = map_in_parallel(&graph.query, (0..self.sources.len()).collect(), {
             let batch = self.clone();
             let traces = traces.clone();
             let values = values.clone();
             move |source| {
-                let mut loaded = if included.contains(&source) {
+                let mut loaded = if piece.as_ref().is_none_or(|piece| piece.contains(&source)) {
                     batch.load(source, &traces, with_versions)?
                 } else {
                     LoadedFragments::new(&batch.graph, with_versions)
@@ -275,6 +276,7 @@ impl JoinBatch {
             values: std::mem::replace(&mut *values.lock(), ValueInterner::new()),
             targets: calls.clone(),
             with_versions,
+            is_piece,
         };
         join.run(traces)
     }

@@ -28,6 +28,8 @@ pub(super) struct FragmentJoin {
     pub(super) targets: Arc<Vec<Mutex<SourceCalls>>>,
     /// True if a span may have a record in several sources.
     pub(super) with_versions: bool,
+    /// True if the sources have only a [piece](super::pieces) of a trace.
+    pub(super) is_piece: bool,
 }
 
 /// Identifies a loaded span.
@@ -78,6 +80,9 @@ impl FragmentJoin {
                     Some((&self.sources.get(span.source as usize)?.spans, span.position as usize))
                 };
                 matcher.for_each_call(&trace.nodes, |call| {
+                    if self.is_piece && !call.is_certain(&trace.nodes) {
+                        return;
+                    }
                     let owner = spans.get(call.span_index() as usize);
                     if let Some(calls) = owner.and_then(|span| calls.get_mut(span.source as usize)) {
                         calls.add(&call, locate);

@@ -10,6 +10,7 @@
 //! | `targets` | Divides the sources into batches, and finds the fragments of their traces |
 //! | `local` | Finds the calls of traces that are complete within a block |
 //! | `batch`, `fragments`, `join` | Join the split traces of a batch, within a memory budget |
+//! | `pieces` | Divides a trace that exceeds that budget |
 //! | `for_rollups` | Finds calls for the build or the correction of a rollup |
 //! | `rootless`, `hidden_calls` | List the traces that may continue on another node, and leave out those that do |
 //! | `cache` | Builds the keys of cached results |
@@ -25,6 +26,7 @@ mod join;
 mod links;
 mod local;
 mod peers;
+mod pieces;
 mod rootless;
 mod shared_ids;
 mod spans;
