@@ -7,7 +7,7 @@ import { assignColors, colorIndex, colorIndexes } from '../../vtselect/ui/shared
 import { count, duration, rate, parseDuration, formatPercent, serializeDuration } from '../../vtselect/ui/shared/format.js';
 import { allOf, fieldEquals } from '../../vtselect/ui/shared/logsql.js';
 import { setSetting } from '../../vtselect/ui/shared/settings.js';
-import { formatClock, toIso, rangeError, parseTime, parseRange } from '../../vtselect/ui/shared/time.js';
+import { formatClock, toIso, rangeError, parseTime, parseRange, previousPeriod } from '../../vtselect/ui/shared/time.js';
 
 setSetting('utc', 'yes');
 const now = Date.parse('2026-01-31T15:00:00Z');
@@ -55,6 +55,12 @@ test('timestamps keep their nanoseconds', () => {
   assert.equal(formatClock(exact, 3), '00:00:00.123');
   for (const long of ['99999d', '999999999999d', `${'9'.repeat(400)}d`]) assert.equal(parseTime(`now-${long}`, now), 0n, long);
   assert.equal(toIso(-(10n ** 30n)), '1970-01-01T00:00:00Z');
+});
+
+test('the previous period never ends at a time that the server refuses', () => {
+  const [june1970, today] = [Date.UTC(1970, 5), now].map((ms) => BigInt(ms) * 1_000_000n);
+  assert.deepEqual(previousPeriod({ from: june1970, to: today }), { from: june1970 - today, to: 0n });
+  assert.deepEqual(previousPeriod({ from: today, to: today + 5n }), { from: today - 5n, to: today });
 });
 
 test('time ranges are parsed in common notations', () => {

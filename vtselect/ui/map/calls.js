@@ -1,7 +1,7 @@
 // Fetches the calls between services, for the time range and the period before it.
 
 import { fetchJson } from '../shared/api.js';
-import { toIso } from '../shared/time.js';
+import { previousPeriod, rangeParams } from '../shared/time.js';
 
 /** @typedef {import('./types.js').Call} Call */
 /** @typedef {Omit<Call, 'caller' | 'callee' | 'before'> & { client: string, server: string }} Row */
@@ -24,9 +24,9 @@ export const callsRequest = ({ service, depth }) => ({ path: 'logsql/calls', par
  */
 export async function fetchCalls({ query, range, service, depth }, signal) {
   const { path, params } = callsRequest({ service, depth });
-  const fetchRange = (/** @type {bigint} */ from, /** @type {bigint} */ to) =>
-    fetchJson(path, { query, start: toIso(from), end: toIso(to), ...params }, { signal, post: true });
-  const [now, before] = await Promise.all([fetchRange(range.from, range.to), fetchRange(range.from - (range.to - range.from), range.from)]);
+  const fetchRange = (/** @type {{ from: bigint, to: bigint }} */ period) =>
+    fetchJson(path, { query, ...rangeParams(period), ...params }, { signal, post: true });
+  const [now, before] = await Promise.all([fetchRange(range), fetchRange(previousPeriod(range))]);
   const key = (/** @type {Row} */ row) => JSON.stringify([row.client, row.server, row.connection]);
   const previous = new Map(/** @type {Row[]} */ (before.value.calls).map((row) => [key(row), row]));
   const rows = /** @type {Row[]} */ (now.value.calls).filter((row) => !namesItselfAsPeer(row));

@@ -6,7 +6,7 @@ import { timeStep } from '../shared/chart.js';
 import { SERIES_STATS, seriesByGroup, groupKey } from '../shared/series.js';
 import { serializeDuration } from '../shared/format.js';
 import { quote } from '../shared/logsql.js';
-import { rangeSeconds, rangeParams, toMs } from '../shared/time.js';
+import { previousPeriod, rangeSeconds, rangeParams, toMs } from '../shared/time.js';
 import { MIN_SAMPLE_SIZE } from '../shared/significance.js';
 
 /** @typedef {import('../shared/time.js').TimeRange} TimeRange */
@@ -38,7 +38,7 @@ export const statsQuery = (filter, field) => `${filter} | stats by (${quote(fiel
  *   Includes values that had many requests before and have none now
  */
 export async function fetchGroupStats(filter, field, range, options) {
-  const earlier = { from: range.from - (range.to - range.from), to: range.from };
+  const earlier = previousPeriod(range);
   const [now, before, steps, coverage, previousCoverage] = await Promise.all([
     queryTraffic(statsQuery(filter, field), rangeParams(range), options),
     queryTraffic(statsQuery(filter, field), rangeParams(earlier), options),

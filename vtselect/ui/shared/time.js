@@ -160,6 +160,15 @@ export function toIso(time) {
   return `${whole}${fraction && `.${fraction}`}Z`;
 }
 
+/** The server refuses earlier times as probable mistakes, except for the first moment of 1970. */
+const EARLIEST_PLAUSIBLE = BigInt(Date.UTC(1980, 0)) * 1_000_000n;
+
+/** The period of the same length before a range. It ends at 0 if no span can be that old. @param {{ from: bigint, to: bigint }} range */
+export function previousPeriod({ from, to }) {
+  const end = from < EARLIEST_PLAUSIBLE ? 0n : from;
+  return { from: end - (to - from), to: end };
+}
+
 /** A range as API parameters. @param {{ from: bigint, to: bigint }} range */
 export const rangeParams = (range) => ({ start: toIso(range.from), end: toIso(range.to) });
 
