@@ -50,8 +50,15 @@ fn trace_ids_select_only_what_the_other_arguments_leave() {
     send(&server, 1, start);
     send(&server, 2, start);
     let erase = |arguments: &str| run_vtctl_ok(&server, &arguments.split(' ').collect::<Vec<_>>());
-    let cut_off = erase(&format!("erase traces --trace {}", "a".repeat(31)));
-    assert!(cut_off.contains("may be cut off"), "{cut_off}");
+    let id = "a".repeat(31);
+    for filter in [
+        format!("--trace {id}"),
+        format!("--logsql trace_id:{id}"),
+        format!("--traceql {{trace:id=\"{id}\"}}"),
+    ] {
+        let cut_off = erase(&format!("erase traces {filter}"));
+        assert!(cut_off.contains("may be cut off"), "{filter}: {cut_off}");
+    }
     let later = erase(&format!("erase traces --trace {:032x} --start {}", 1, start + DAY));
     assert!(
         later.contains("No stored data matches") && !later.contains("cut off"),

@@ -36,6 +36,14 @@ async fn a_part_without_effect_is_reported() {
         ((SEARCH.0, "mode"), "blocks", None),
         (METRICS, "{ } | rate() by (.header)", None),
         (METRICS, r#"{ span.error.type = "timeout" } | rate()"#, None),
+        (SEARCH, r#"{ trace:id = "5b8efff798038103d269b633813fc60" }"#, Some("")),
+        (SEARCH, r#"{ trace:id = "5b8efff798038103d269b633813fc60c" }"#, None),
+        (
+            STATS,
+            "trace_id:5b8efff79803810 | stats count()",
+            Some("may be cut off"),
+        ),
+        (STATS, "trace_id:5b8efff798038103 | stats count()", None),
         (ROWS, r#""span_attr:heder":red"#, Some("")),
         (ROWS, r#""span_attr:header":green"#, None),
         (

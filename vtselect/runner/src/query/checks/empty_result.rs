@@ -1,7 +1,8 @@
 //! Explains an empty result that a mistake has probably caused: a [near miss](super::near_miss), an attribute that no
-//! span has, or a condition on the roots of traces that have none.
+//! span has, a trace id that was cut off, or a condition on the roots of traces that have none.
 
 use super::attribute_names::{attribute_name, describe_attribute, quote};
+use super::cut_off_ids::cut_off_id;
 use super::long_spans::{MAX_SPAN_DURATION, long_spans_ending_in};
 use super::near_miss::ConditionSyntax;
 use super::result_contents::ResultContents;
@@ -72,6 +73,19 @@ impl QuerySession {
     }
 
     async fn explain_empty(&self, plan: &QueryPlan, syntax: ConditionSyntax) -> Result<(), QueryError> {
+        let filter = plan.candidate_filter();
+        let suspect = conjuncts(&filter)
+            .into_iter()
+            .find_map(|condition| Some((condition, cut_off_id(condition)?)));
+        if let Some((condition, id)) = suspect
+            && !self.has_span(plan.range, condition.clone()).await?
+        {
+            let message = format!(
+                "no span in the time range has the trace id {id}: if you entered fewer digits, it may be cut off"
+            );
+            self.caveats().add(CaveatReason::NoEffect, &message);
+            return Ok(());
+        }
         let range = last_day(plan.range);
         if self.explain_in(range, plan, syntax).await? == SearchedPeriod::HasSpans || range == plan.range {
             return Ok(());

@@ -4,6 +4,7 @@
 //! which never fail the request or mark its result as partial.
 
 mod attribute_names;
+mod cut_off_ids;
 mod empty_result;
 mod long_spans;
 mod near_miss;
