@@ -258,6 +258,21 @@ async fn searches_and_lists_fail_in_formats_whose_clients_show_no_warning() {
 }
 
 #[tokio::test]
+async fn rows_that_lack_data_fail_unless_the_client_opts_in() {
+    let router = serve(Some(CaveatReason::OmittedData), AllowPartial::default()).await;
+    for path in ["logsql/query?query=*", "logsql/query?query=*%7Ccount()"] {
+        let refused = get(&router, path).await;
+        assert!(refused.status == 502 && refused.body.contains(CAUSE), "{path}");
+        for reply in [
+            get(&router, &format!("{path}&allow_partial_response=1")).await,
+            get_accepting_caveats(&router, path).await,
+        ] {
+            assert!(reply.status == 200 && reply.headers.contains(CAUSE), "{path}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn the_default_limit_on_series_applies_only_if_the_client_accepts_caveats() {
     let router = serve_traces(1_001, None, AllowPartial::default()).await;
     let path = "tempo/api/metrics/query?q=%7B%7D%7Crate()by(name)";

@@ -123,7 +123,8 @@ impl DownsamplingFixture {
 
 fn query_visible_traces(cluster: &Cluster) -> Option<VisibleTraces> {
     let all = "/select/logsql/query?query=%22resource_attr:service.name%22:old&allow_partial_response=0";
-    let (_, rows) = cluster.select[0].try_get(all).filter(|(status, _)| *status == 200)?;
+    let client = cluster.select[0].with_headers(&[("X-Accept-Caveats", "true")]);
+    let (_, rows) = client.try_get(all).filter(|(status, _)| *status == 200)?;
     let mut visible = VisibleTraces::new();
     for line in rows.lines() {
         let row: Value = serde_json::from_str(line).unwrap();

@@ -45,5 +45,5 @@ pub fn stored_trace_ids(deployment: &Deployment, tenant: u32) -> Vec<u128> {
 }
 
 fn for_tenant(client: &Client, tenant: u32) -> Client {
-    client.with_headers(&[("AccountID", &tenant.to_string())])
+    client.with_headers(&[("AccountID", &tenant.to_string()), ("X-Accept-Caveats", "true")])
 }

@@ -26,6 +26,7 @@ use vtselect_logsql::ast::{LogsqlQuery, Pipe};
 use vtselect_logsql::exec::{ExecError, RowBlock, RowDemand};
 use vtselect_logsql::fields::{SpanLineWriter, TIME};
 use vtselect_runner::http::{mark_partial, send_to_client};
+use vtselect_runner::query::ResultKind;
 use vtselect_runner::span_size::origin_bytes;
 
 /// Lines are sent once this many bytes have accumulated.
@@ -50,6 +51,7 @@ enum ResponseChunk {
 
 pub(super) async fn query(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
     let mut request = LogsqlArgs::from_request(request).await?.into_query()?;
+    request.result_kind = ResultKind::PlainNumbers;
     apply_limit(&mut request)?;
     if request.args.is_enabled("explain") {
         return api
