@@ -273,6 +273,23 @@ async fn rows_that_lack_data_fail_unless_the_client_opts_in() {
 }
 
 #[tokio::test]
+async fn spans_count_twice_only_where_the_client_shows_the_caveat() {
+    let router = serve(Some(CaveatReason::DoubleCounting), AllowPartial::default()).await;
+    let search_and_rows = ["tempo/api/search?q=%7B%7D%7Ccount()%3E0", "logsql/query?query=*"];
+    for path in NUMBERS.into_iter().chain(search_and_rows) {
+        let shows_warnings = path.starts_with("prometheus") || path.starts_with("logsql/stats_query");
+        let reply = get(&router, path).await;
+        assert_eq!(reply.status, if shows_warnings { 200 } else { 502 }, "{path}");
+        assert!(reply.body.contains(CAUSE), "{path}: {}", reply.body);
+        assert_eq!(get_accepting_caveats(&router, path).await.status, 200, "{path}");
+    }
+    assert_eq!(grpc_codes(&router).await, [Code::Unavailable; 2]);
+    for path in ["jaeger/api/services", "prometheus/api/v1/label/service/values"] {
+        assert_eq!(get(&router, path).await.status, 200, "{path}");
+    }
+}
+
+#[tokio::test]
 async fn the_default_limit_on_series_applies_only_if_the_client_accepts_caveats() {
     let router = serve_traces(1_001, None, AllowPartial::default()).await;
     let path = "tempo/api/metrics/query?q=%7B%7D%7Crate()by(name)";

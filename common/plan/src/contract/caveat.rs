@@ -20,6 +20,9 @@ pub enum CaveatReason {
     OmittedData,
     /// Some spans may count more than once.
     DoubleCounting,
+    /// A heuristic suggests that different spans report the same call. Clients see it as [`Self::DoubleCounting`], but
+    /// it fails no query, because it may be wrong.
+    SuspectedDuplicates,
     /// The result depends on parts of traces that are not stored, or were not searched for.
     IncompleteTrace,
     /// Numbers are estimated from a sample of the stored traces. The message states their error.
@@ -39,6 +42,7 @@ pub enum CaveatReason {
 }
 
 impl CaveatReason {
+    /// One reason for each name.
     const ALL: [Self; 13] = [
         Self::Partial,
         Self::TruncatedTrace,
@@ -62,7 +66,7 @@ impl CaveatReason {
             Self::TruncatedTrace => "truncated_trace",
             Self::LimitReached => "limit_reached",
             Self::OmittedData => "omitted_data",
-            Self::DoubleCounting => "double_counting",
+            Self::DoubleCounting | Self::SuspectedDuplicates => "double_counting",
             Self::IncompleteTrace => "incomplete_trace",
             Self::TraceSample => "trace_sample",
             Self::LongSpans => "long_spans",

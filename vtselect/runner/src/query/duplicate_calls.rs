@@ -106,7 +106,7 @@ impl QuerySession {
         };
         let compare = move |_: &QueryContext| Ok::<_, QueryError>(repeated_call_warning(&parts));
         if let Some(warning) = self.run_on_pool(compare).await? {
-            self.caveats().add(CaveatReason::DoubleCounting, &warning);
+            self.caveats().add(CaveatReason::SuspectedDuplicates, &warning);
         }
         Ok(())
     }

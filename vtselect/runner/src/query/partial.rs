@@ -5,7 +5,7 @@ use super::ParamError;
 use crate::http::UrlParams;
 use clap::ValueEnum;
 use common_macros::boxed_async;
-use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
+use common_plan::contract::{CaveatReason, QueryCaveats, QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::{QueryPlan, QueryShape};
 use futures::{StreamExt as _, stream};
 use std::future::ready;
@@ -72,31 +72,43 @@ impl AllowPartial {
     }
 }
 
-/// Fails the plans that omit data, or evaluate a huge trace inexactly. Stores only add a caveat if a retry would not
-/// help.
-pub(super) struct ExactSource(pub Arc<dyn SpanSource>);
+/// Fails the plans that omit data, evaluate a huge trace inexactly, or may count spans twice. Sources only add a caveat
+/// for these.
+pub(super) struct ExactSource {
+    pub source: Arc<dyn SpanSource>,
+    pub kind: ResultKind,
+}
 
 #[boxed_async]
 impl SpanSource for ExactSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         // A catalog covers all days, so a doubt about any of them would disable every search form.
         if matches!(plan.shape, QueryShape::Catalog(_)) {
-            return self.0.query(plan, context).await;
+            return self.source.query(plan, context).await;
         }
         // Other plans return a truncated trace with its own warning.
         let needs_whole_traces = plan.shape.needs_whole_traces();
+        // Duplicates do not change a list of values, but a search may have a condition on the number of spans.
+        let counts_spans = needs_whole_traces || self.kind == ResultKind::PlainNumbers;
         let caveats = context.caveats().clone();
-        let parts = self.0.query(plan, context).await?;
+        let parts = self.source.query(plan, context).await?;
         // A reader may stop after any part, and there may be none.
         let parts_and_end = parts.map(Some).chain(stream::iter([None]));
         let checked = parts_and_end.filter_map(move |part| {
             let truncation = caveats.first_truncation_cause().filter(|_| needs_whole_traces);
-            let cause = caveats.missing_data_cause().or(truncation);
+            let duplicates = double_counting_cause(&caveats).filter(|_| counts_spans);
+            let cause = caveats.missing_data_cause().or(truncation).or(duplicates);
             let failure = cause.map(|cause| Err(inexact_error(&cause)));
             ready(failure.or(part))
         });
         Ok(checked.boxed())
     }
+}
+
+fn double_counting_cause(caveats: &QueryCaveats) -> Option<String> {
+    let mut added = caveats.added().into_iter();
+    let caveat = added.find(|caveat| caveat.reason == CaveatReason::DoubleCounting)?;
+    Some(caveat.message)
 }
 
 pub(super) fn inexact_error(cause: &str) -> QueryError {

@@ -376,7 +376,8 @@ impl QueryRunner {
         };
         let mut source: Arc<dyn SpanSource> = Arc::new(MessageLinkSource::new(source, max_links));
         if hides_caveats {
-            source = Arc::new(ExactSource(source));
+            let kind = request.kind;
+            source = Arc::new(ExactSource { source, kind });
         }
         let QueryRequest { caller, text, .. } = request;
         QuerySession {
