@@ -308,6 +308,8 @@ pub async fn databases_do_not_share_nodes(harness: &StoreHarness) {
     let map = write_and_query_edges(harness, &[on_port(20, "5432"), on_port(21, "6379")]).await;
     let on_host = map.keys().filter(|edge| edge.starts_with("shop>host"));
     assert_eq!(Vec::from_iter(on_host), ["shop>host (5432)", "shop>host (6379)"]);
+    let series = metric_edges(harness, "server=~'host.*'").await;
+    assert_eq!(Vec::from_iter(series.keys()), ["shop>host (5432)", "shop>host (6379)"]);
 
     // Systems have other names in newer conventions.
     let renamed = [

@@ -8,10 +8,12 @@ use crate::query::{AggregateGroups, GroupKeyValue};
 use hashbrown::HashSet;
 use std::collections::BTreeMap;
 
-/// Separates a database's own name from its system in the results of stores.
-const SYSTEM_SEPARATOR: &str = " · ";
+/// In the results of stores, separates a name from the qualifier that it gets only if another database has that name:
+/// the system after a database's own name, or the default port after a host.
+const QUALIFIER_SEPARATOR: &str = " · ";
 
-/// The default ports of common databases, and of HTTP. Clients may omit them, so they are no part of a name.
+/// The default ports of common databases, and of HTTP. Clients may omit them, so a name includes them only if its host has
+/// several.
 const DEFAULT_PORTS: [u16; 15] = [
     80, 443, 1_433, 1_521, 3_306, 5_432, 6_379, 7_687, 8_123, 9_000, 9_042, 9_200, 11_211, 26_257, 27_017,
 ];
@@ -44,18 +46,20 @@ pub(super) fn current_system_name(system: &str) -> &str {
 
 /// Returns the name that a store gives to a database without a peer service. Only `name` must not be empty.
 pub fn stored_database_name(name: &str, system: &str, host: &str, port: &str) -> String {
-    let has_other_port = port
-        .parse()
-        .is_ok_and(|port: u16| port != 0 && !DEFAULT_PORTS.contains(&port));
     let ends_with_port = host.rsplit_once(':').is_some_and(|(_, end)| end == port);
-    if !host.is_empty() && has_other_port && !ends_with_port && !is_loopback(host) {
-        qualified_name(host, port)
+    let needs_port = !host.is_empty() && !ends_with_port && !is_loopback(host);
+    if let Some(number) = port.parse::<u16>().ok().filter(|number| needs_port && *number != 0) {
+        if DEFAULT_PORTS.contains(&number) {
+            format!("{host}{QUALIFIER_SEPARATOR}{number}")
+        } else {
+            qualified_name(host, port)
+        }
     } else if !host.is_empty() {
         with_loopback_port(host.to_owned(), || (!port.is_empty()).then(|| port.to_owned()))
     } else if system.is_empty() || system == name {
         name.to_owned()
     } else {
-        format!("{name}{SYSTEM_SEPARATOR}{system}")
+        format!("{name}{QUALIFIER_SEPARATOR}{system}")
     }
 }
 
@@ -105,20 +109,23 @@ fn changed_names(groups: &AggregateGroups) -> BTreeMap<String, String> {
             services.insert(server.text());
         }
     }
-    let mut systems: BTreeMap<&str, HashSet<&str>> = BTreeMap::new();
-    for (name, system) in databases
+    let mut qualifiers: BTreeMap<&str, HashSet<&str>> = BTreeMap::new();
+    for (name, qualifier) in databases
         .iter()
-        .filter_map(|stored| stored.split_once(SYSTEM_SEPARATOR))
+        .filter_map(|stored| stored.split_once(QUALIFIER_SEPARATOR))
     {
-        systems.entry(name).or_default().insert(current_system_name(system));
+        qualifiers
+            .entry(name)
+            .or_default()
+            .insert(current_system_name(qualifier));
     }
     let node_name = |stored: &str| {
         // A database without a name of its own has that of its system.
         let current = current_system_name(stored);
         let stored = if databases.contains(current) { current } else { stored };
-        let (name, system) = stored.split_once(SYSTEM_SEPARATOR).unwrap_or((stored, ""));
-        if !system.is_empty() && systems.get(name).is_some_and(|systems| systems.len() > 1) {
-            qualified_name(name, current_system_name(system))
+        let (name, qualifier) = stored.split_once(QUALIFIER_SEPARATOR).unwrap_or((stored, ""));
+        if !qualifier.is_empty() && qualifiers.get(name).is_some_and(|all| all.len() > 1) {
+            qualified_name(name, current_system_name(qualifier))
         } else if services.contains(name) {
             qualified_name(name, DATABASE_QUALIFIER)
         } else {
