@@ -89,6 +89,8 @@ pub(super) struct BucketSizeLimits {
     pub(super) block_rows: usize,
     /// Size at which an object is full. An object is held in memory, and is rewritten to erase even a single trace.
     pub(super) object_bytes: usize,
+    /// Approximate size of the rows that are held in memory to merge them with imported records.
+    pub(super) merge_step_bytes: usize,
     /// Reading this many unneeded bytes is cheaper than making another request.
     pub(super) max_gap: u64,
     /// Whole blocks are prefetched if all blocks that a query is expected to need total at most this many bytes.
@@ -100,6 +102,7 @@ impl Default for BucketSizeLimits {
         Self {
             block_rows: BlockOptions::default().max_rows as usize,
             object_bytes: 64 << 20,
+            merge_step_bytes: 32 << 20,
             max_gap: 512 << 10,
             max_whole_block_prefetch: 16 << 20,
         }

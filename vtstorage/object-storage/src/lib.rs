@@ -20,12 +20,14 @@
 //! | `read` | Queries, their caches and their request limit |
 //! | `write`, `rewrite`, `verify` | Creating runs from a local partition or from other runs, and reading them back |
 //! | `downsample`, `salvage` | Creating runs with only the retained spans, or only the readable data |
+//! | `combine` | Adding imported spans to a partition |
 //! | `merge` | Comparing two versions of a partition after a restore |
 //! | `partitions` | Recording the runs of a partition, and garbage collection |
 
 mod address;
 mod client;
 mod clouds;
+mod combine;
 mod config;
 mod downsample;
 mod error;
@@ -44,6 +46,7 @@ mod verify;
 mod write;
 
 pub use client::{BucketClient, VersionedObject};
+pub use combine::CombinedRuns;
 pub use config::BucketConfig;
 pub use error::BucketError;
 pub use format::RunDescriptor;

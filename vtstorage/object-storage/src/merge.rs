@@ -13,19 +13,8 @@ use common_model::span::weight::{self, WEIGHT_KEY};
 use std::collections::BTreeSet;
 use vtstorage_engine::leaf::{identity_hashes, visit_copy_hashes};
 use vtstorage_engine::store::Engine;
-use vtstorage_format::batch::SpanReader;
 use vtstorage_format::block::BlockHeader;
 use vtstorage_format::block::header::ColumnField;
-
-/// About how many hashes [`visit_copy_hashes`] gives for a span.
-const COVERED_HASHES_PER_SPAN: u64 = 24;
-
-/// The spans of a run that take part in a comparison.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum ComparedSpans {
-    All,
-    Unweighted,
-}
 
 impl BucketStore {
     /// Returns the slots that a run covers.
@@ -72,7 +61,7 @@ impl BucketStore {
     }
 
     /// Returns a run without the spans that `others` also have, or `None` if no span is left. Reads all overlapping
-    /// runs in full, and needs 9 bytes of memory per span of `run`, or less if `others` are much smaller.
+    /// runs in full, and needs 9 bytes of memory per span of `run`.
     ///
     /// # Errors
     /// Fails if a run cannot be read, or the new one cannot be written.
@@ -82,21 +71,25 @@ impl BucketStore {
         others: &[RunDescriptor],
         writer: &WriterIdentity,
     ) -> Result<Option<RunDescriptor>, BucketError> {
-        self.subtract_spans(run, others, ComparedSpans::All, writer).await
-    }
-
-    /// Like [`Self::subtract`], but ignores the spans of `others` that have a downsampling weight.
-    ///
-    /// # Errors
-    /// Fails if a run cannot be read, or the new one cannot be written.
-    pub async fn subtract_unweighted(
-        &self,
-        run: &RunDescriptor,
-        others: &[RunDescriptor],
-        writer: &WriterIdentity,
-    ) -> Result<Option<RunDescriptor>, BucketError> {
-        self.subtract_spans(run, others, ComparedSpans::Unweighted, writer)
-            .await
+        let manifest = self.client.get_manifest(run).await?;
+        let overlapping = self.manifests_with_slots(others, &manifest.slots).await?;
+        let compare = move |worker: &BucketWorker| {
+            let mut hashes = Vec::new();
+            for object in &manifest.objects {
+                worker.read_back(manifest.day, object, |batch| hashes.extend(identity_hashes(batch)))?;
+            }
+            shared_spans(worker, hashes, &overlapping)
+        };
+        let (spans, all_shared) = self.run_job(compare).await?;
+        if all_shared {
+            return Ok(None);
+        }
+        let removal = RemovalSpec {
+            spans,
+            ..RemovalSpec::default()
+        };
+        let rest = self.rewrite(run, &removal, writer).await?;
+        Ok(Some(rest.unwrap_or_else(|| run.clone())))
     }
 
     /// True if `runs` have every span that [`Self::write`] would upload. Its cost is that of [`Self::subtract`].
@@ -120,13 +113,13 @@ impl BucketStore {
                     hashes.extend(identity_hashes(&batch));
                 }
             }
-            let (_, all_shared) = shared_spans(worker, hashes, &overlapping, ComparedSpans::All)?;
+            let (_, all_shared) = shared_spans(worker, hashes, &overlapping)?;
             Ok(all_shared)
         })
         .await
     }
 
-    async fn manifests_with_slots(
+    pub(super) async fn manifests_with_slots(
         &self,
         runs: &[RunDescriptor],
         slots: &SlotSet,
@@ -139,39 +132,6 @@ impl BucketStore {
             }
         }
         Ok(manifests)
-    }
-
-    async fn subtract_spans(
-        &self,
-        run: &RunDescriptor,
-        others: &[RunDescriptor],
-        compared: ComparedSpans,
-        writer: &WriterIdentity,
-    ) -> Result<Option<RunDescriptor>, BucketError> {
-        let manifest = self.client.get_manifest(run).await?;
-        let overlapping = self.manifests_with_slots(others, &manifest.slots).await?;
-        let other_spans: u64 = others.iter().map(|other| other.spans).sum();
-        let has_few_others = other_spans.saturating_mul(COVERED_HASHES_PER_SPAN) < run.spans;
-        let compare = move |worker: &BucketWorker| {
-            if has_few_others {
-                return shared_with_few(worker, &manifest, &overlapping, compared);
-            }
-            let mut hashes = Vec::new();
-            for object in &manifest.objects {
-                worker.read_back(manifest.day, object, |batch| hashes.extend(identity_hashes(batch)))?;
-            }
-            shared_spans(worker, hashes, &overlapping, compared)
-        };
-        let (spans, all_shared) = self.run_job(compare).await?;
-        if all_shared {
-            return Ok(None);
-        }
-        let removal = RemovalSpec {
-            spans,
-            ..RemovalSpec::default()
-        };
-        let rest = self.rewrite(run, &removal, writer).await?;
-        Ok(Some(rest.unwrap_or_else(|| run.clone())))
     }
 }
 
@@ -189,13 +149,12 @@ fn shared_spans(
     worker: &BucketWorker,
     mut hashes: Vec<u64>,
     others: &[RunManifest],
-    compared: ComparedSpans,
 ) -> Result<(Vec<u64>, bool), BucketError> {
     hashes.sort_unstable();
     hashes.dedup();
     let mut is_shared = vec![false; hashes.len()];
     for other in others {
-        for_each_covered_hash(worker, other, compared, |hash| {
+        for_each_covered_hash(worker, other, |hash| {
             if let Ok(index) = hashes.binary_search(&hash) {
                 is_shared[index] = true;
             }
@@ -207,58 +166,16 @@ fn shared_spans(
     Ok((hashes, all_shared))
 }
 
-/// Like [`shared_spans`] for the spans of `run`, but holds the hashes of `others` in memory instead.
-fn shared_with_few(
-    worker: &BucketWorker,
-    run: &RunManifest,
-    others: &[RunManifest],
-    compared: ComparedSpans,
-) -> Result<(Vec<u64>, bool), BucketError> {
-    let mut covered = Vec::new();
-    for other in others {
-        for_each_covered_hash(worker, other, compared, |hash| covered.push(hash))?;
-    }
-    covered.sort_unstable();
-    let mut shared = BTreeSet::new();
-    let mut all_shared = true;
-    for object in &run.objects {
-        worker.read_back(run.day, object, |batch| {
-            for hash in identity_hashes(batch) {
-                if covered.binary_search(&hash).is_ok() {
-                    shared.insert(hash);
-                } else {
-                    all_shared = false;
-                }
-            }
-        })?;
-    }
-    Ok((shared.into_iter().collect(), all_shared))
-}
-
 /// Visits the identity hashes of the spans of a run, and those of their lossy copies.
 fn for_each_covered_hash(
     worker: &BucketWorker,
     run: &RunManifest,
-    compared: ComparedSpans,
     mut visit: impl FnMut(u64),
 ) -> Result<(), BucketError> {
     for object in &run.objects {
-        let mut decoded = Ok(());
         worker.read_back(run.day, object, |batch| {
-            let mut reader = SpanReader::new(batch);
-            for row in 0..batch.rows.len() {
-                let is_compared = match compared {
-                    ComparedSpans::All => Ok(true),
-                    ComparedSpans::Unweighted => reader.span(row).map(|span| span.weight() == 1),
-                };
-                match is_compared {
-                    Ok(true) => visit_copy_hashes(batch, row, &mut visit),
-                    Ok(false) => {}
-                    Err(error) => decoded = Err(error),
-                }
-            }
+            (0..batch.rows.len()).for_each(|row| visit_copy_hashes(batch, row, &mut visit));
         })?;
-        decoded?;
     }
     Ok(())
 }

@@ -130,7 +130,7 @@ pub(super) struct BucketWorker {
     throttle: Arc<ColdWorkThrottle>,
     /// The last time the thread slept or waited for a request.
     working_since: Cell<Instant>,
-    sizes: BucketSizeLimits,
+    pub(super) sizes: BucketSizeLimits,
 }
 
 impl BucketWorker {

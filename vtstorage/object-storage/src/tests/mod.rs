@@ -2,6 +2,7 @@
 //! results.
 
 mod clouds;
+mod combine;
 mod conditional;
 mod flags;
 mod partitions;

@@ -76,19 +76,6 @@ async fn subtracting_a_run_also_removes_its_lossy_copies() {
 }
 
 #[tokio::test]
-async fn subtracting_a_much_smaller_run_removes_only_its_spans() {
-    let fixture = BucketFixture::new();
-    let bucket = fixture.open_directory_bucket();
-    fixture.store(TenantId(0), "shop", spans_on(TODAY, 0, 60)).await;
-    let large = fixture.write(&bucket, TODAY, 1).await;
-    let importer = BucketFixture::new();
-    importer.store(TenantId(0), "shop", spans_on(TODAY, 0, 2)).await;
-    let small = importer.write(&bucket, TODAY, 2).await;
-    let rest = bucket.subtract(&large, &[small], &writer(3)).await;
-    assert_eq!(rest.unwrap().unwrap().spans, 58);
-}
-
-#[tokio::test]
 async fn subtracting_a_run_keeps_failures_and_other_finished_spans() {
     let fixture = BucketFixture::new();
     let bucket = fixture.open_directory_bucket();

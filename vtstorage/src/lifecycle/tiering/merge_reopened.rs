@@ -1,8 +1,4 @@
 //! Merges the spans that a cold partition received while it was reopened, as a step of a rewrite job.
-//!
-//! The result has each span once. Of a record with a downsampling weight and one without, the latter is kept: it comes
-//! from a full copy, which also has the spans that the weight represented. A finished or failed record replaces an
-//! earlier state of its span.
 
 use super::rewrite::RewriteJob;
 use super::{TieringError, to_cold_run, to_stored_run};
@@ -33,27 +29,17 @@ impl RewriteJob<'_> {
         Ok(())
     }
 
-    /// Returns runs with the spans of `existing` and `added`. Existing runs lose the records that `added` replaces.
+    /// Returns runs that have each span of `existing` and `added` once.
     async fn add_run(&self, day: Date, existing: Vec<ColdRun>, added: ColdRun) -> Result<Vec<ColdRun>, TieringError> {
         let existing_stored: Vec<RunDescriptor> = existing.iter().map(|run| to_stored_run(day, run)).collect();
-        let added_stored = to_stored_run(day, &added);
-        let new_spans = self
+        let combined = self
             .bucket
-            .subtract_unweighted(&added_stored, &existing_stored, &self.writer)
+            .combine(&existing_stored, &to_stored_run(day, &added), &self.writer)
             .await?;
-        let Some(new_spans) = new_spans else {
-            return Ok(existing);
-        };
-        let mut merged = Vec::new();
-        for run in existing {
-            let stored = to_stored_run(day, &run);
-            let remainder = self
-                .bucket
-                .subtract(&stored, std::slice::from_ref(&new_spans), &self.writer)
-                .await?;
-            merged.extend(remainder.map(|remainder| to_cold_run(remainder, run.slots)));
-        }
-        merged.push(to_cold_run(new_spans, added.slots));
-        Ok(merged)
+        let remainders = combined.existing.into_iter().zip(existing);
+        let mut runs: Vec<ColdRun> = remainders.map(|(rest, run)| to_cold_run(rest, run.slots)).collect();
+        runs.extend(combined.added.map(|run| to_cold_run(run, added.slots.clone())));
+        runs.retain(|run| run.spans > 0);
+        Ok(runs)
     }
 }
