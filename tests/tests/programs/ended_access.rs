@@ -3,6 +3,7 @@
 use crate::access::basic_auth;
 use crate::users_file::{PASSWORD, UsersFile, password_user, sign_in, sign_out, token_user};
 use std::io::{BufRead, BufReader};
+use std::time::{SystemTime, UNIX_EPOCH};
 use tests::cluster::next_loopback_addr;
 use tests::process::{Server, ServerBinary, ServerOptions, TEST_TIMEOUT};
 use tests::sample;
@@ -138,4 +139,32 @@ fn a_sign_out_holds_on_other_nodes_and_after_a_restart_of_all() {
     storage.start_again();
     wait_until_admitted(&select);
     assert_eq!(response(&select, &ended).0, 401);
+}
+
+#[test]
+fn a_sign_out_holds_after_a_restart_of_a_node_that_only_federates() {
+    let users = UsersFile::new(&password_user("ann", &["select"]));
+    let member = ServerOptions::for_binary(ServerBinary::Single).start();
+    let folder = tempfile::tempdir().unwrap();
+    let config = folder.path().join("federation.toml");
+    let members = format!("[[member]]\nname = 'eu'\nurls = ['http://{}']\n", member.http_addr());
+    std::fs::write(&config, members).unwrap();
+    let mut select = ServerOptions::for_binary(ServerBinary::Select)
+        .flag(users.flag())
+        .flag(users.secret_flag())
+        .flag(format!("--federation.config={}", config.display()))
+        .start();
+    let status = |server: &Server, cookie: &str| server.with_headers(&[("cookie", cookie)]).get("/select/ui/about").0;
+    let ended = sign_in(&select, "ann");
+    assert_eq!(status(&select, &ended), 200);
+    sign_out(&select, &ended);
+
+    // Sessions record their start in seconds.
+    let second = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+    let signed_out_at = second();
+    eventually(|| ensure(second() > signed_out_at, "still the same second"));
+    select.kill();
+    select.start_again();
+    assert_eq!(status(&select, &ended), 401);
+    assert_eq!(status(&select, &sign_in(&select, "ann")), 200);
 }

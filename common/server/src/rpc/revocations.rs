@@ -6,18 +6,19 @@ use common_cluster::{ClusterView as _, SessionGroupId, SessionRevocation, Sessio
 use common_macros::boxed_async;
 use common_plan::contract::WriteError;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::timeout;
 
 /// The next storage node is tried after this long.
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A node that only federates has no storage nodes, and thus only its own memory.
+/// A node that only federates has no storage nodes, and thus only its own memory. It cannot know which sessions ended
+/// before it started, so it accepts none of them.
 #[boxed_async]
 impl RevocationStore for RemoteClusterView {
     fn revocations(&self) -> Option<Arc<SessionRevocations>> {
         let stored = self.state().map(|state| state.revoked_sessions.clone());
-        stored.or_else(|| self.is_stopped().then(Arc::default))
+        stored.or_else(|| self.is_stopped().then(|| all_sessions_before(self.created_at).into()))
     }
 
     async fn commit(&self, revocations: SessionRevocations) -> Result<(), WriteError> {
@@ -36,6 +37,13 @@ impl RevocationStore for RemoteClusterView {
         }
         Err(last_error)
     }
+}
+
+/// Spares the second of `time` itself, so that a sign-in right after the start is valid.
+fn all_sessions_before(time: SystemTime) -> SessionRevocations {
+    let second = time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    let revocation = SessionRevocation::of_group(SessionGroupId::ALL, second.saturating_sub(1));
+    SessionRevocations(vec![revocation])
 }
 
 impl From<&SessionRevocations> for proto::SessionRevocations {

@@ -17,7 +17,7 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -43,6 +43,7 @@ pub struct RemoteClusterView {
     cluster_check_task: AbortHandle,
     is_stopped: AtomicBool,
     has_foreign_address: AtomicBool,
+    pub(super) created_at: SystemTime,
 }
 
 struct RemoteClusterViewInner {
@@ -78,6 +79,7 @@ impl RemoteClusterView {
             cluster_check_task,
             is_stopped: AtomicBool::new(false),
             has_foreign_address: AtomicBool::new(false),
+            created_at: SystemTime::now(),
         })
     }
 
