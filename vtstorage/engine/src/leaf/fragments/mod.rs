@@ -30,6 +30,7 @@ use common_plan::contract::{CaveatReason, QueryContext};
 use common_plan::query::graph::CHILD_SEARCH_MARGIN;
 use common_plan::schedule::maybe_yield;
 use hashbrown::{HashMap, HashSet};
+use prefixes::PrefixFilter;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -196,6 +197,7 @@ pub(super) struct FragmentSearch {
     /// For each trace, the start of its latest fragment with a root span.
     root_starts: Vec<Option<UnixNanos>>,
     searched: HashSet<(Date, BlockId)>,
+    prefixes: Arc<PrefixFilter>,
     /// Holds the reservation for the tables above.
     memory: QueryContext,
 }
@@ -211,12 +213,13 @@ impl FragmentSearch {
     /// Like [`Self::new`], but ignores the heads.
     pub(super) fn in_blocks_only(query: &Arc<LeafQuery>, found: Vec<FoundTraces>) -> Result<Self, StorageError> {
         let memory = query.context.scoped();
-        let traces = NumberedTraces::new(found);
+        let traces = Arc::new(NumberedTraces::new(found));
         memory.reserve(traces.ids.len() * TRACE_BYTES, MEMORY_PURPOSE)?;
         Ok(Self {
             query: query.clone(),
             root_starts: vec![None; traces.ids.len()],
-            traces: traces.into(),
+            prefixes: PrefixFilter::new(traces.clone()).into(),
+            traces,
             blocks: BTreeMap::new(),
             in_heads: Vec::new(),
             endless_blocks: Vec::new(),
@@ -398,9 +401,10 @@ impl FragmentSearch {
     fn read_blocks(&mut self, mut blocks: Vec<Arc<StoredBlock>>) -> Result<(), StorageError> {
         blocks.retain(|block| self.query.has_epoch(block.epoch()) && self.searched.insert((block.day, block.id)));
         let shared = (self.query.clone(), self.traces.clone(), self.memory.clone());
+        let prefixes = self.prefixes.clone();
         let found = map_in_parallel(&self.query, blocks.clone(), move |block| {
             let (query, traces, memory) = &shared;
-            if prefixes::rules_out(query, &block, traces)? {
+            if prefixes.rules_out(query, &block)? {
                 return Ok(Some(BlockMatches::default()));
             }
             query.read_unrestricted_block(&block, |rows| {

@@ -87,26 +87,9 @@ impl NumberedTraces {
         index.copied().debug_unwrap_or_default() as usize
     }
 
-    pub(super) fn prefix(hash: u64) -> u32 {
-        (hash >> u32::BITS) as u32
-    }
-
-    /// True if any trace has one of these [prefixes](Self::prefix), which are in ascending order.
-    pub(super) fn has_any_prefix(&self, prefixes: &[u32]) -> bool {
-        let Some(last) = self.hashes.last().copied().map(Self::prefix) else {
-            return false;
-        };
-        // A sample has only the lowest hashes.
-        let mut prefixes = prefixes.iter().take_while(|prefix| **prefix <= last);
-        prefixes.any(|prefix| {
-            let candidates = self.bucket(u64::from(*prefix) << u32::BITS).1;
-            candidates.iter().any(|hash| Self::prefix(*hash) == *prefix)
-        })
-    }
-
     /// Returns the hashes that share the leading bits of `hash`, and the number of the first.
     #[inline]
-    fn bucket(&self, hash: u64) -> (u32, &[u64]) {
+    pub(super) fn bucket(&self, hash: u64) -> (u32, &[u64]) {
         let bucket = (hash >> self.shift) as usize;
         match self.bucket_starts.get(bucket..bucket + 2) {
             Some(&[start, end]) => (
