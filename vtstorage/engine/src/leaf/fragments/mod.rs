@@ -38,7 +38,7 @@ use std::time::Duration;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, BlockLocation, BlockRows, StoredBlock};
 use vtstorage_format::rows::{RowSet, RowSource as _};
-use window::search_new_blocks;
+use window::{blocks_worth_scanning, search_new_blocks};
 
 /// Describes this work in memory limit errors.
 const MEMORY_PURPOSE: &str = "finding the spans of traces";
@@ -242,8 +242,25 @@ impl FragmentSearch {
         Self::in_ranges(query, wanted, &[TimeRange::new(UnixNanos(0), end)], |_| true)
     }
 
+    /// Finds the fragments of `wanted` in the selected blocks that overlap `ranges`, and possibly others.
+    pub(super) fn in_selected_blocks(
+        query: &Arc<LeafQuery>,
+        wanted: &[&WantedTraces],
+        ranges: &[TimeRange],
+        is_selected: impl Fn(&StoredBlock) -> bool,
+    ) -> Result<Self, StorageError> {
+        let trace_count = wanted.iter().map(|wanted| wanted.all.ids.len()).sum();
+        let Some(blocks) = blocks_worth_scanning(query, ranges, trace_count, &is_selected) else {
+            return Self::in_ranges(query, wanted, ranges, is_selected);
+        };
+        // This needs no horizon, and thus neither the roots of the traces nor their other spans.
+        let mut search = Self::in_blocks_only(query, wanted.iter().map(|wanted| wanted.all.clone()).collect())?;
+        search.read_blocks(blocks)?;
+        Ok(search)
+    }
+
     /// Finds the fragments of `wanted` in their own sources, and in the selected blocks that overlap `ranges`.
-    pub(super) fn in_ranges(
+    fn in_ranges(
         query: &Arc<LeafQuery>,
         wanted: &[&WantedTraces],
         ranges: &[TimeRange],

@@ -194,6 +194,29 @@ impl TraceWindow {
     }
 }
 
+/// Returns the selected blocks that overlap `ranges`, if all are local and scanning them is cheaper than looking up so
+/// many traces.
+pub(super) fn blocks_worth_scanning(
+    query: &LeafQuery,
+    ranges: &[TimeRange],
+    trace_count: usize,
+    is_selected: impl Fn(&StoredBlock) -> bool,
+) -> Option<Vec<Arc<StoredBlock>>> {
+    let overlapping = ranges
+        .iter()
+        .flat_map(|range| query.view.blocks_newest_first(query.tenant(), *range));
+    let mut blocks = Vec::new();
+    let mut cost = 0;
+    for block in overlapping.filter(|block| is_selected(block)) {
+        cost += query.index.lookups_per_block_scan_on(block.day);
+        if cost > trace_count || !matches!(block.location, BlockLocation::Local(_)) {
+            return None;
+        }
+        blocks.push(block.clone());
+    }
+    Some(blocks)
+}
+
 /// Returns the local blocks from `first_block` on that overlap `starts`, and may hold the traces with these `numbers`.
 pub(super) fn search_new_blocks(
     query: &Arc<LeafQuery>,

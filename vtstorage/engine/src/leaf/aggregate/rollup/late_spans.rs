@@ -282,7 +282,7 @@ impl LateSpanCheck<'_> {
         let ranges = self.rollups.iter().map(|rollup| rollup.scope.starts);
         let ranges = TimeRange::disjoint_union(ranges.filter(|starts| starts.end >= since).collect());
         let is_counted = |block: &StoredBlock| self.counted_blocks.contains(key_of(block));
-        let search = FragmentSearch::in_ranges(&self.searched, &Vec::from_iter(late), &ranges, is_counted)?;
+        let search = FragmentSearch::in_selected_blocks(&self.searched, &Vec::from_iter(late), &ranges, is_counted)?;
         self.mark_endless_traces(&search, effects);
         for found in search.blocks.values().filter(|found| is_counted(&found.block)) {
             let traces = found.fragments.iter().map(|fragment| search.traces.id(fragment.trace));
