@@ -406,6 +406,21 @@ fn a_new_trace_that_ends_in_a_database_is_not_looked_up() {
 }
 
 #[test]
+fn new_fragments_that_complete_each_other_are_not_looked_up() {
+    let [shop, mut cart, stock] = traces(0..3, NOON, 1);
+    cart.extend(stock);
+    let mut store = with_earlier_spans(trace(9, NOON - 5 * HOUR, 1).concat(), shop, true);
+    let range = between(NOON, NOON + SECOND);
+    assert!(store.check(range).index_lookups > 0);
+
+    store.head = cart.clone();
+    assert_eq!(store.check(range).index_lookups, 0);
+    store.head.clear();
+    store.flush(cart);
+    assert_eq!(store.check(range).index_lookups, 0);
+}
+
+#[test]
 fn a_child_shortly_after_the_range_is_paired_with_a_client_at_its_start() {
     let mut store = FakeStore::default();
     let gap = 2 * HOUR;
