@@ -39,8 +39,11 @@ pub(super) struct GraphSpanList {
     pub(super) values: ValueInterner,
     pub(super) names_by_address: bool,
     has_waits: bool,
+    /// The distinct group keys. The graph of an environment has the same keys for each side of a call.
     by: Vec<GroupKey>,
-    /// Value codes, indexed by group key and then by span.
+    /// For each of the query's group keys, its index in `by`.
+    distinct_indexes: Vec<usize>,
+    /// Value codes, indexed like `by` and then by span. The last spans have no entry if they have no value.
     key_codes: Vec<Vec<u32>>,
     /// One entry per span, or `None` unless the calls are for a rollup.
     pub(super) rollup_codes: Option<Vec<RollupCodes>>,
@@ -64,12 +67,12 @@ impl GraphSpanList {
             + size_of::<SpanCallStats>()
             + size_of::<ParentRef>()
             + 16
-            + graph_query.by.len() * size_of::<u32>()
+            + distinct_keys(graph_query).0.len() * size_of::<u32>()
     }
 
     pub(super) fn new(graph: &RunningGraphQuery) -> Self {
         let graph_query = &graph.graph_query;
-        let by: Vec<GroupKey> = graph_query.by.iter().map(|by| by.key.clone()).collect();
+        let (by, distinct_indexes) = distinct_keys(graph_query);
         Self {
             nodes: Vec::new(),
             stats: Vec::new(),
@@ -78,13 +81,15 @@ impl GraphSpanList {
             has_waits: graph_query.has_waits(),
             key_codes: vec![Vec::new(); by.len()],
             by,
+            distinct_indexes,
             rollup_codes: graph.is_for_rollup().then(Vec::new),
         }
     }
 
     /// Returns the code of a span's value for one of the query's group keys.
     pub(super) fn key_code(&self, key_index: usize, span: usize) -> u32 {
-        let codes = self.key_codes.get(key_index);
+        let distinct_index = self.distinct_indexes.get(key_index);
+        let codes = distinct_index.and_then(|index| self.key_codes.get(*index));
         codes.and_then(|codes| codes.get(span)).copied().unwrap_or_default()
     }
 
@@ -144,16 +149,11 @@ impl GraphSpanList {
             let Some(key) = self.by.get(key_index).cloned() else {
                 continue;
             };
-            // The graph of an environment has the same keys for each side of a call.
-            let is_loaded = self.by.iter().take(key_index).any(|earlier| *earlier == key);
-            let codes = if is_loaded {
-                self.key_codes_or_load(first, source, &matched, &key)?
-            } else {
-                self.load_codes(source, &matched, &key)?
-            };
-            if let Some(key_codes) = self.key_codes.get_mut(key_index) {
-                key_codes.extend(codes.unwrap_or_default());
-                key_codes.resize(self.nodes.len(), 0);
+            if let Some(codes) = self.load_codes(source, &matched, &key)?
+                && let Some(key_codes) = self.key_codes.get_mut(key_index)
+            {
+                key_codes.resize(first, MISSING_CODE);
+                key_codes.extend(codes);
             }
         }
         if self.rollup_codes.is_some() {
@@ -255,6 +255,20 @@ impl GraphSpanList {
         }
         Ok(Some(codes))
     }
+}
+
+/// Returns the distinct group keys of a query, and the index of each of its keys among them.
+fn distinct_keys(graph_query: &ServiceGraphQuery) -> (Vec<GroupKey>, Vec<usize>) {
+    let mut distinct: Vec<GroupKey> = Vec::new();
+    let mut indexes = Vec::new();
+    for by in &graph_query.by {
+        let known = distinct.iter().position(|key| *key == by.key);
+        indexes.push(known.unwrap_or(distinct.len()));
+        if known.is_none() {
+            distinct.push(by.key.clone());
+        }
+    }
+    (distinct, indexes)
 }
 
 /// Loads an integer field, and calls `set` with each row's statistics and value.
