@@ -15,7 +15,7 @@ use common_plan::query::graph::{
 use common_plan::query::{Column, GroupKeyValue};
 use hashbrown::HashMap;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::rows::RowSource;
+use vtstorage_format::rows::{RowSet, RowSource};
 
 /// Sets the peers of the spans from index `first` on.
 pub(super) fn set_peers(
@@ -66,30 +66,27 @@ fn set_database_names(
     source: &mut dyn RowSource,
     matched: &MatchedRows<'_>,
 ) -> Result<(), StorageError> {
-    let nodes = spans.nodes.iter().skip(first).enumerate();
-    let positions: Vec<usize> = nodes
-        .filter(|(_, node)| node.is_database)
-        .map(|(position, _)| position)
-        .collect();
-    if positions.is_empty() {
+    let mut database_rows = RowSet::empty(matched.rows.row_count());
+    let mut indexes = Vec::new();
+    for (row, (index, node)) in matched.rows.iter().zip(spans.nodes.iter().enumerate().skip(first)) {
+        if node.is_database {
+            database_rows.insert(row);
+            indexes.push(index);
+        }
+    }
+    if indexes.is_empty() {
         return Ok(());
     }
+    let matched = &MatchedRows::new(&database_rows);
     // One code per database call. The first name stays.
     let fill = |names: &mut [u32], codes: Option<Vec<u32>>| {
-        let codes = codes.unwrap_or_default();
-        for (name, position) in names
-            .iter_mut()
-            .zip(&positions)
-            .filter(|(name, _)| **name == MISSING_CODE)
-        {
-            *name = codes
-                .get(*position)
-                .copied()
-                .filter(|code| is_name(*code))
-                .unwrap_or(MISSING_CODE);
+        for (name, code) in names.iter_mut().zip(codes.unwrap_or_default()) {
+            if *name == MISSING_CODE && is_name(code) {
+                *name = code;
+            }
         }
     };
-    let [mut hosts, mut systems, mut ports] = std::array::from_fn(|_| vec![MISSING_CODE; positions.len()]);
+    let [mut hosts, mut systems, mut ports] = std::array::from_fn(|_| vec![MISSING_CODE; indexes.len()]);
     let servers = spans.load_codes(source, matched, &unbucketed_key(Column::span(SERVER_ADDRESS_KEY)))?;
     fill(&mut hosts, servers);
     if hosts.contains(&MISSING_CODE) {
@@ -110,14 +107,15 @@ fn set_database_names(
         }
     }
     for column in PORT_KEYS.map(Column::span) {
-        if ports.contains(&MISSING_CODE) {
+        // A port is part of a name only with a host.
+        if (hosts.iter().zip(&ports)).any(|(host, port)| *host != MISSING_CODE && *port == MISSING_CODE) {
             fill(&mut ports, spans.load_codes(source, matched, &unbucketed_key(column))?);
         }
     }
     let mut names: HashMap<[u32; 4], u32> = HashMap::new();
-    for (index, position) in positions.iter().enumerate() {
-        let node = &mut spans.nodes[first + position];
-        let parts = [node.peer, systems[index], hosts[index], ports[index]];
+    for (call, index) in indexes.into_iter().enumerate() {
+        let node = &mut spans.nodes[index];
+        let parts = [node.peer, systems[call], hosts[call], ports[call]];
         node.peer = *names.entry(parts).or_insert_with(|| {
             let [name, system, host, port] = parts.map(|code| spans.values.text(code));
             let name = stored_database_name(&name, &system, &host, &port);
