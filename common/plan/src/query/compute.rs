@@ -11,6 +11,12 @@ pub trait ColumnAccess {
     /// True if `test` accepts any of the span's values in `column`.
     fn any_value(&self, column: &Column, test: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool;
 
+    /// Returns the span if all its columns are available. A filter that
+    /// [searches fields](super::SpanFilter::searches_fields) must not be evaluated without it.
+    fn whole_span(&self) -> Option<&Span> {
+        None
+    }
+
     /// Calls `visit` with the span's parent and returns its result. Returns false if there is no parent, or if the
     /// trace is not available.
     fn visit_parent(&self, _visit: &mut dyn FnMut(&dyn ColumnAccess) -> bool) -> bool {
@@ -33,11 +39,19 @@ impl ColumnAccess for Span {
     fn any_value(&self, column: &Column, test: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool {
         any_value(column, self, &mut |value| test(&value))
     }
+
+    fn whole_span(&self) -> Option<&Span> {
+        Some(self)
+    }
 }
 
 impl<S: ColumnAccess + ?Sized> ColumnAccess for &S {
     fn any_value(&self, column: &Column, test: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool {
         (**self).any_value(column, test)
+    }
+
+    fn whole_span(&self) -> Option<&Span> {
+        (**self).whole_span()
     }
 
     fn visit_parent(&self, visit: &mut dyn FnMut(&dyn ColumnAccess) -> bool) -> bool {

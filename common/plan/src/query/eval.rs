@@ -25,8 +25,8 @@ use super::compare::{is_like, is_unlike};
 use super::compute::{ColumnAccess, any_expr_value};
 use super::text_filter::CompiledTextFilter;
 use super::{
-    AttrLevel, Column, CompareOp, EventField, LinkField, Predicate, SpanExpr, SpanField, SpanFilter, TextMatcher,
-    attribute_text,
+    AttrLevel, Column, CompareOp, EventField, FieldSet, LinkField, Predicate, SpanExpr, SpanField, SpanFilter,
+    TextMatcher, attribute_text,
 };
 use crate::contract::QueryError;
 use common_model::span::{Span, SpanEvent, SpanLink};
@@ -44,6 +44,7 @@ pub enum CompiledFilter {
     Test(Column, CompiledPredicate),
     Value(Box<(CompiledExpr, CompiledPredicate)>),
     Compare(Box<(CompiledExpr, CompareOp, CompiledExpr)>),
+    AnyField(Box<(FieldSet, CompiledTextFilter)>),
 }
 
 /// A [`SpanExpr`] with its nested filters compiled.
@@ -77,6 +78,9 @@ impl SpanFilter {
             Self::Value(test) => CompiledFilter::Value(Box::new((test.0.compile()?, test.1.compile()?))),
             Self::Compare(sides) => {
                 CompiledFilter::Compare(Box::new((sides.0.compile()?, sides.1, sides.2.compile()?)))
+            }
+            Self::AnyField(search) => {
+                CompiledFilter::AnyField(Box::new((search.fields.clone(), search.filter.compile())))
             }
         })
     }
@@ -121,6 +125,11 @@ pub fn matches(filter: &CompiledFilter, span: &dyn ColumnAccess) -> bool {
             any_expr_value(left, span, &mut |left| {
                 any_expr_value(right, span, &mut |right| op.evaluate(left, right))
             })
+        }
+        CompiledFilter::AnyField(search) => {
+            let (fields, filter) = &**search;
+            let whole = span.whole_span();
+            whole.is_some_and(|span| fields.any_match(span, &|text| filter.matches(text), &mut |_, _| true))
         }
     }
 }

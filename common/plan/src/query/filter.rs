@@ -1,7 +1,7 @@
 //! Filters: boolean expressions over predicates on columns.
 
 use super::text_filter::TextFilter;
-use super::{Column, CompareOp, SpanExpr, SpanField, TextMatch};
+use super::{Column, CompareOp, FieldSearch, SpanExpr, SpanField, TextMatch};
 use crate::contract::QueryError;
 use common_model::depth;
 use common_model::value::AttrValue;
@@ -53,6 +53,9 @@ pub enum SpanFilter {
     /// Compares the values of two expressions.
     #[serde(deserialize_with = "depth::bounded")]
     Compare(Box<(SpanExpr, CompareOp, SpanExpr)>),
+    /// One of many fields matches. It needs the whole span, so it is not allowed inside an expression.
+    #[serde(deserialize_with = "depth::bounded")]
+    AnyField(Box<FieldSearch>),
 }
 
 impl SpanFilter {
@@ -120,7 +123,7 @@ impl SpanFilter {
     /// True if `test` accepts one of the outermost expressions in the filter.
     pub(super) fn any_expr(&self, test: fn(&SpanExpr) -> bool) -> bool {
         match self {
-            Self::All | Self::None | Self::Test(..) => false,
+            Self::All | Self::None | Self::Test(..) | Self::AnyField(_) => false,
             Self::And(filters) | Self::Or(filters) => filters.iter().any(|filter| filter.any_expr(test)),
             Self::Not(filter) => filter.any_expr(test),
             Self::Value(value) => test(&value.0),
@@ -128,10 +131,21 @@ impl SpanFilter {
         }
     }
 
-    /// Calls `visit` for each column that is read from the span, its parent or the root span.
+    /// True if the filter has a [`Self::AnyField`], and so reads columns that it does not name.
+    pub fn searches_fields(&self) -> bool {
+        match self {
+            Self::AnyField(_) => true,
+            Self::And(filters) | Self::Or(filters) => filters.iter().any(Self::searches_fields),
+            Self::Not(filter) => filter.searches_fields(),
+            Self::All | Self::None | Self::Test(..) | Self::Value(_) | Self::Compare(_) => false,
+        }
+    }
+
+    /// Calls `visit` for each column that is read from the span, its parent or the root span. These are all that the
+    /// filter reads, unless it [searches fields](Self::searches_fields).
     pub fn for_each_column(&self, visit: &mut dyn FnMut(&Column)) {
         match self {
-            Self::All | Self::None => {}
+            Self::All | Self::None | Self::AnyField(_) => {}
             Self::And(filters) | Self::Or(filters) => filters.iter().for_each(|filter| filter.for_each_column(visit)),
             Self::Not(filter) => filter.for_each_column(visit),
             Self::Test(column, _) => visit(column),
@@ -166,7 +180,7 @@ impl SpanFilter {
     /// Fails if a comparison would be too expensive to evaluate on one span.
     pub(super) fn check(&self) -> Result<(), QueryError> {
         match self {
-            Self::All | Self::None | Self::Test(..) => Ok(()),
+            Self::All | Self::None | Self::Test(..) | Self::AnyField(_) => Ok(()),
             Self::And(filters) | Self::Or(filters) => filters.iter().try_for_each(Self::check),
             Self::Not(filter) => filter.check(),
             Self::Value(test) => test.0.check(),

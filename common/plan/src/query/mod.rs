@@ -4,6 +4,7 @@
 //! | Topic | Where |
 //! |---|---|
 //! | queries | [`QueryPlan`]: a [`SpanFilter`] over [`Column`]s or a [`SpanExpr`], and a [`QueryShape`] |
+//! | conditions on many fields | [`FieldSearch`] |
 //! | columns that are not stored | [`ComputedColumn`] |
 //! | the peer, error and operation of a span | [`derived`] |
 //! | results | [`QueryResult`], and [`AggregateGroups`] of spans with the [`states`] of their functions |
@@ -26,6 +27,7 @@ pub mod derived;
 mod differences;
 pub mod eval;
 mod expr;
+mod field_search;
 pub mod field_text;
 mod filter;
 pub mod graph;
@@ -56,6 +58,7 @@ pub use compute::{ColumnAccess, any_expr_value, first_expr_value};
 pub use computed_column::ComputedColumn;
 pub use differences::{DifferenceCategory, DifferenceCount, DifferencesQuery, TrackedFieldValues};
 pub use expr::{ArithmeticOp, CompareOp, PatternCase, SpanExpr, TraceField};
+pub use field_search::{AttrOwner, FieldSearch, FieldSet, any_attribute_match};
 pub use field_text::{EMPTY as EMPTY_TEXT, attribute_text, displays_zero_values, double_text, field_text};
 pub use filter::{Predicate, SpanFilter};
 pub use groups::{AggregateGroups, GroupKeyValue, KeyList, KeyTable, exceeds_soft_limit, soft_memory_limit};

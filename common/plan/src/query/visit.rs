@@ -200,7 +200,7 @@ fn visit_scalar<V: LeafVisitor + ?Sized>(scalar: &mut SpanSetScalar, visit: &mut
 
 fn visit_filter<V: LeafVisitor + ?Sized>(filter: &mut SpanFilter, visit: &mut V) {
     match filter {
-        SpanFilter::All | SpanFilter::None => {}
+        SpanFilter::All | SpanFilter::None | SpanFilter::AnyField(_) => {}
         SpanFilter::And(filters) | SpanFilter::Or(filters) => {
             filters.iter_mut().for_each(|filter| visit_filter(filter, visit))
         }

@@ -41,7 +41,7 @@ pub fn tests_environment(filter: &SpanFilter) -> bool {
 
 /// Splits a filter into the conditions that test only the environment, and the others.
 pub fn split_environment_conditions(filter: &SpanFilter) -> (SpanFilter, SpanFilter) {
-    let mut tests_only_environment = true;
+    let mut tests_only_environment = !filter.searches_fields();
     filter.for_each_column(&mut |column| tests_only_environment &= environment_index(column).is_some());
     match filter {
         _ if tests_only_environment => (filter.clone(), SpanFilter::All),

@@ -65,7 +65,12 @@ fn relax(filter: &SpanFilter, unknown: bool) -> SpanFilter {
         }
         SpanFilter::Or(filters) => SpanFilter::Or(filters.iter().map(|filter| relax(filter, unknown)).collect()),
         SpanFilter::Not(filter) => !relax(filter, !unknown),
-        SpanFilter::All | SpanFilter::None | SpanFilter::Test(..) | SpanFilter::Value(_) | SpanFilter::Compare(_) => {
+        SpanFilter::All
+        | SpanFilter::None
+        | SpanFilter::Test(..)
+        | SpanFilter::Value(_)
+        | SpanFilter::Compare(_)
+        | SpanFilter::AnyField(_) => {
             if unknown {
                 SpanFilter::All
             } else {

@@ -153,7 +153,7 @@ pub(super) fn depends_only_on(filter: &SpanFilter, dimensions: &[Column]) -> boo
             _ => false,
         },
         other => {
-            let mut are_dimensions = true;
+            let mut are_dimensions = !other.searches_fields();
             other.for_each_column(&mut |column| are_dimensions &= dimensions.contains(column));
             are_dimensions
         }
