@@ -2,6 +2,9 @@
 
 import { duration } from '../shared/format.js';
 
+/** In a filter, this stands for all fields of a span. */
+export const ANY_FIELD = '*';
+
 const LABELS = /** @type {Record<string, string>} */ ({
   'resource_attr:service.name': 'service',
   status_code: 'status',
@@ -37,10 +40,14 @@ export const withoutIndex = (field) => field.replace(/^((?:event|link):.+):\d+$/
 /** The key of an attribute at any level; '' for other fields. @param {string} field */
 export const attributeKey = (field) => /^(?:resource|scope|span|event:event|link:link)_attr:(.+)$/.exec(field)?.[1] ?? '';
 
+/** The fields that an attribute key stands for: one at each level. @param {string} key */
+export const attributeFields = (key) =>
+  ['span_attr', 'resource_attr', 'scope_attr', 'event:event_attr', 'link:link_attr'].map((level) => `${level}:${key}`);
+
 /** @param {string} field */
 export function fieldLabel(field) {
-  const known = LABELS[field];
-  if (known) return known;
+  if (field === ANY_FIELD) return 'text';
+  if (Object.hasOwn(LABELS, field)) return LABELS[field] ?? field;
   const attribute = /^(?:resource|scope|span)_attr:(.+)$/.exec(field);
   if (attribute) return attribute[1] ?? field;
   const event = /^(event|link):(?:(?:event|link)_)?(?:attr:)?(.+?)(?::\d+)?$/.exec(field);
@@ -58,6 +65,10 @@ const STATUS = ['unset', 'ok', 'error'];
 
 /** True if the field stores enum codes that are displayed as names. @param {string} field */
 export const isEnumField = (field) => field === 'kind' || field === 'status_code';
+
+/** True if the value is a name or a code of the enum field. @param {string} field @param {string} value */
+export const isEnumValue = (field, value) =>
+  (field === 'kind' ? KINDS : STATUS).some((name, code) => name === value.toLowerCase() || String(code) === value);
 
 /** @param {string} field @param {string} value As stored in LogsQL */
 export function formatValue(field, value) {

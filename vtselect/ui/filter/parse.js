@@ -1,7 +1,7 @@
 // Parses a LogsQL filter into the terms shown as chips, and serializes them. Unsupported syntax is kept as text. Pure.
 
 import { quote } from '../shared/logsql.js';
-import { EVENT_NAME } from './fields.js';
+import { ANY_FIELD, EVENT_NAME } from './fields.js';
 
 /** @typedef {'=' | '~' | ':' | '>' | '>=' | '<' | '<=' | 'exists'} Comparison */
 /** @typedef {{ field: string, comparison: Comparison, value: string, not: boolean }} Condition */
@@ -77,7 +77,7 @@ const COMMENT = new RegExp(String.raw`(${STRING_LITERAL})|#[^\n]*`, 'g');
 const stripComments = (query) => query.replace(COMMENT, '$1').trim();
 
 const CONDITION = new RegExp(
-  String.raw`^([!-]?)(${STRING_LITERAL}|[\w.\-/@]+(?:\[\])?):(!?)(>=|<=|=|~|>|<|)(${STRING_LITERAL}|[^\s"'` +
+  String.raw`^([!-]?)(${STRING_LITERAL}|\*|[\w.\-/@]+(?:\[\])?):(!?)(>=|<=|=|~|>|<|)(${STRING_LITERAL}|[^\s"'` +
     '`' +
     String.raw`(){}\[\],|]+)$`,
 );
@@ -116,7 +116,7 @@ function unquote(text) {
 
 /** @param {Condition} condition */
 export function formatCondition(condition) {
-  const prefix = `${condition.not ? '!' : ''}${quote(condition.field)}:`;
+  const prefix = `${condition.not ? '!' : ''}${condition.field === ANY_FIELD ? ANY_FIELD : quote(condition.field)}:`;
   if (condition.comparison === 'exists') return `${prefix}*`;
   // An empty value means that the field is absent.
   if (condition.value === '' && condition.comparison === '=') return `${condition.not ? '' : '!'}${quote(condition.field)}:*`;

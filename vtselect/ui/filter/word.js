@@ -1,7 +1,8 @@
 // Converts a search for a word in any field to LogsQL, which needs each field named, and back. Pure.
 
 import { quote } from '../shared/logsql.js';
-import { parseFilter } from './parse.js';
+import { ANY_FIELD } from './fields.js';
+import { formatCondition, parseFilter } from './parse.js';
 import { escapeRegExp } from './input.js';
 
 /** Fields that are always searched, even if no span has the word there yet. */
@@ -9,6 +10,12 @@ export const DEFAULT_TEXT_FIELDS = ['name', 'status_message', 'event:event_name'
 
 /** A filter that matches the word as a case-insensitive substring of the field. @param {string} field @param {string} word */
 export const containsWord = (field, word) => `${quote(field)}:~${JSON.stringify(`(?i)${escapeRegExp(word)}`)}`;
+
+/** The condition that any field contains the text, in any case. @param {string} text @returns {import('./parse.js').Condition} */
+export const textCondition = (text) => ({ field: ANY_FIELD, comparison: '~', value: `(?i)${escapeRegExp(text)}`, not: false });
+
+/** The UI's text search, as LogsQL. @param {string} text */
+export const anyFieldContains = (text) => formatCondition(textCondition(text));
 
 /** @param {string[]} fields @param {string} word */
 export const anyContainsWord = (fields, word) => `(${fields.map((field) => containsWord(field, word)).join(' or ')})`;

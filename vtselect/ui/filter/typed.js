@@ -1,0 +1,75 @@
+// The UI's one reader of typed text: comparisons, LogsQL, or a text to search for in all fields. Pure.
+
+import { FIELD_PREFIX, isWordKey, readComparisons } from './comparison.js';
+import { attributeKey } from './fields.js';
+import { conditionOn, isSpanField, namedField, resolveComparison } from './keys.js';
+import { anyOfTerm, parseTerm } from './parse.js';
+import { textCondition } from './word.js';
+
+/** @typedef {import('./parse.js').FilterTerm} FilterTerm */
+
+/** The first field of a LogsQL filter, quoted or not. */
+const FIRST_FIELD = new RegExp(String.raw`^(?:[!(-]\s*|not\s+)*(?:"([^"]+)"|((?:${FIELD_PREFIX})?[\w.*]+)):\S`, 'i');
+/** A stream filter, all spans with or without pipes, query options, or a filter on several fields. */
+const LOGSQL_START =
+  /^[!(-]*(\{\s*("?(name|service|\w+_attr:[\w.]+)"?\s*(!?[=~]|(not_)?in\b)|\})|\*\s*(\||$)|options\(|(\w*|"[\w:.]*)\*"?:\S)/;
+/** What a list of comparisons cannot express: a filter function, a group, `or`, or a pipe. */
+const LOGSQL_SYNTAX = /:\w*\(|^[!-]?\(|\sor\s+\S+:\S|\s\|\s/i;
+
+const IN_QUOTES = /^["'`“„‘‚«](.+)["'`”“’‘»]$/s;
+/** A `*` as in `GET /cart*`, but not as in `SELECT * FROM` or `count(*)`. */
+const WILDCARD = /(?<![ (])\*|\*(?![ )])/;
+
+/**
+ * @param {string} text
+ * @param {string[]} knownFields LogsQL names. They only decide whether a left side is a field, so their levels do not matter
+ * @param {Map<string, string>} [aliases] Fields by the keys that other tools use for them
+ * @returns {FilterTerm[]}
+ */
+export function readTyped(text, knownFields, aliases = new Map()) {
+  const typed = text.trim();
+  if (typed === '') return [];
+  if (isLogsQl(typed, knownFields)) return [parseTerm(typed)];
+  const comparisons = readComparisons(typed).map((found) => ({
+    ...found,
+    ...resolveComparison(found, knownFields, aliases.get(found.key)),
+  }));
+  const isCondition = (/** @type {(typeof comparisons)[number]} */ { isKnown, conditions, key, comparison, value, not }) =>
+    // A key that no span has yet may still arrive. Its negation would match every span, and the text may be no regular expression.
+    isKnown || (conditions.length > 0 && isWordKey(key) && value !== '' && !not && comparison !== '~');
+  if (comparisons.length === 0 || !comparisons.every(isCondition)) return [textTerm(typed)];
+  const mayBeText = comparisons.some(({ isKnown, resemblesProse }) => !isKnown || resemblesProse);
+  return comparisons.map(({ conditions, text }) =>
+    anyOfTerm(mayBeText && !conditions[0]?.not ? [...conditions, textCondition(text)] : conditions),
+  );
+}
+
+/** True if the text is passed to the server as it is. @param {string} text @param {string[]} knownFields */
+export function isLogsQl(text, knownFields) {
+  if (LOGSQL_START.test(text)) return true;
+  const field = firstField(text);
+  if (isSpanField(field)) return true;
+  const isKey = namedField(field) !== undefined || knownFields.some((known) => field !== '' && attributeKey(known) === field);
+  return isKey && LOGSQL_SYNTAX.test(text);
+}
+
+/** @param {string} text */
+function firstField(text) {
+  const [, quoted, plain] = FIRST_FIELD.exec(text) ?? [];
+  return quoted ?? plain ?? '';
+}
+
+/** The left sides for which `readTyped` needs to know whether they are attribute keys. @param {string} text */
+export function possibleKeys(text) {
+  const typed = text.trim();
+  if (isLogsQl(typed, [])) return [];
+  const keys = [firstField(typed), ...readComparisons(typed).map(({ key }) => key)];
+  return [...new Set(keys)].filter((key) => key !== '' && !isSpanField(key));
+}
+
+/** @param {string} text */
+function textTerm(text) {
+  const quoted = IN_QUOTES.exec(text)?.[1];
+  if (quoted !== undefined || !WILDCARD.test(text)) return anyOfTerm([textCondition(quoted ?? text)]);
+  return anyOfTerm([conditionOn('name', { comparison: '=', value: text, not: false, isQuoted: false }), textCondition(text)]);
+}
