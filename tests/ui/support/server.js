@@ -19,7 +19,8 @@ export async function startServer(flags = [], data) {
   if (!binDir) throw new Error('VT_BIN_DIR must name the folder with the program vtsingle');
   const folder = await mkdtemp(join(tmpdir(), 'ui-test-'));
   const dataPath = data ?? join(folder, 'data');
-  const baseFlags = [`--storageDataPath=${dataPath}`, '--httpListenAddr=127.0.0.1:0', '--otlpGRPCListenAddr='];
+  const anyPort = flags.some((flag) => flag.startsWith('--httpListenAddr=')) ? [] : ['--httpListenAddr=127.0.0.1:0'];
+  const baseFlags = [`--storageDataPath=${dataPath}`, ...anyPort, '--otlpGRPCListenAddr='];
   // The server would read these variables as flags.
   const environment = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^vt_/i.test(name)));
   const child = spawn(join(binDir, 'vtsingle'), [...baseFlags, ...flags], { env: environment, stdio: ['ignore', 'pipe', 'pipe'] });

@@ -1,7 +1,7 @@
 // The Live page: spans as they arrive, newest first. It pauses while the user scrolls or hovers over a row, and counts the buffered spans.
 
 import { getParam, pageUrl, decodeList, onUrlChange } from '../shared/address.js';
-import { ApiError, queryRows, streamLines } from '../shared/api.js';
+import { ApiError } from '../shared/api.js';
 import { setChildren, icon, make } from '../shared/dom.js';
 import { count, duration, rate } from '../shared/format.js';
 import { bindKeys } from '../shared/keys.js';
@@ -16,30 +16,44 @@ import { table } from '../shared/table.js';
 import { currentFilter, filterBar } from '../filter/bar.js';
 import { joinTerms } from '../filter/parse.js';
 import { fieldLabel, formatValue } from '../filter/fields.js';
+import { Tail } from './tail.js';
 
 /** @typedef {import('../shared/types.js').PageContext} PageContext */
-/** @typedef {Record<string, string>} Row */
-/** @typedef {{ position: string, gap?: { start: string, end: string, cause: string }, warning?: string }} Marker */
+/** @typedef {import('./tail.js').Row} Row */
+/**
+ * @typedef {object} Feed
+ * @property {Tail} tail
+ * @property {Row[]} shown Newest first
+ * @property {Row[]} buffered Spans received while paused, oldest first
+ * @property {boolean} isPausedByUser
+ */
 
 const MAX_ROWS = 1000;
-/** The IDs of at least this many spans are kept for deduplication. */
-const MIN_SEEN_IDS = 10 * MAX_ROWS;
-/** They are also kept at least this long, because a resumed tail repeats the last seconds before its position. */
-const MIN_SEEN_NANOS = 30_000_000_000n;
-const MAX_GAPS = 5;
 /** The rate is averaged over this many seconds. */
 const RATE_WINDOW_SECONDS = 10;
 /** Spans received this soon after the request were already stored before it. */
 const BACKLOG_MS = 1000;
 /** Spans that arrive later than this indicate a delay. */
 const LAG_WARNING_MS = 10_000;
+/** The server sends a marker every second. A connection that is silent for this long may be broken. */
+const SILENCE_WARNING_MS = 15_000;
 const FIELDS = ['_time', 'trace_id', 'span_id', SERVICE, 'name', 'kind', 'duration', OUTCOME, 'status_message'];
+
+/** Kept when the page closes, so that Back restores the list and the spans that arrived meanwhile. @type {Feed} */
+let feed = emptyFeed('');
+
+/** @param {string} query @returns {Feed} */
+function emptyFeed(query) {
+  return { tail: new Tail(query), shown: [], buffered: [], isPausedByUser: false };
+}
+
+const activeFilter = () => joinTerms(currentFilter().parts) || '*';
 
 /** @param {HTMLElement} root @param {PageContext} page */
 export function open(root, { signal }) {
   document.title = 'Live';
   const scope = () => ({
-    query: joinTerms(currentFilter().parts) || '*',
+    query: activeFilter(),
     range: { from: fromMs(Date.now() - 3_600_000), to: fromMs(Date.now()), last: '1h' },
   });
   const list = new LiveList(signal);
@@ -54,47 +68,35 @@ export function open(root, { signal }) {
   bindKeys('Live', [{ keys: ' ', description: 'Pause or resume', run: () => list.toggle() }], signal);
   let activeQuery = '\n';
   const follow = () => {
-    const query = joinTerms(currentFilter().parts) || '*';
+    const query = activeFilter();
     if (query === activeQuery) return;
     activeQuery = query;
-    void list.follow(query);
+    list.follow(query);
   };
   follow();
   onUrlChange(follow, signal);
-  onTimeZoneChange(() => void list.follow(activeQuery), signal);
+  onTimeZoneChange(() => list.redraw(), signal);
 }
 
 class LiveList {
-  /** @type {Row[]} Spans received while paused */
-  #buffered = [];
   /** @type {{ at: number, spans: number }[]} */
   #arrivals = [];
   #startTime = 0;
   #controller = new AbortController();
-  #isPausedByUser = false;
   #isHovered = false;
   #lagMs = 0;
-  /** IDs of recent spans. Some spans are sent again after a reconnect. @type {Set<string>} */
-  #seenIds = new Set();
-  /** The IDs from before the position `#seenSince`. @type {Set<string>} */
-  #olderIds = new Set();
-  #seenSince = 0n;
-  /** Where the tail resumes after a reconnect. */
-  #position = '';
-  /** The times in which spans may be missing, newest first. @type {{ from: bigint, to: bigint, cause: string }[]} */
-  #gaps = [];
-  #warning = '';
+  #lastMarkerAt = 0;
+  #drawnGaps = '';
 
   /** @param {AbortSignal} signal */
   constructor(signal) {
-    this.signal = signal;
     this.stats = make('div', { class: 'live-facts' });
     this.errorBox = make('div', { class: 'live-failed' });
     this.gapBox = make('div', { class: 'live-failed warning live-gaps' });
     // Created once: only the statistics next to it are redrawn every second.
     this.button = button('Pause', () => this.toggle());
     const getQuery = async () => {
-      const query = joinTerms(currentFilter().parts) || '*';
+      const query = activeFilter();
       return { query, scope: { filter: query, typed: query, range: currentRange() } };
     };
     this.head = make(
@@ -142,96 +144,72 @@ class LiveList {
   }
 
   get #isPaused() {
-    return this.#isPausedByUser || this.#isHovered || window.scrollY > 8 || this.body.contains(document.activeElement);
+    return feed.isPausedByUser || this.#isHovered || window.scrollY > 8 || this.body.contains(document.activeElement);
   }
 
   toggle() {
-    this.#isPausedByUser = !this.#isPausedByUser;
-    this.button.textContent = this.#isPausedByUser ? 'Resume' : 'Pause';
+    feed.isPausedByUser = !feed.isPausedByUser;
     this.#flush();
   }
 
-  /** @param {string} query Clears the list and tails this query */
-  async follow(query) {
+  /** @param {string} filter Continues the list if it is of this filter, and otherwise clears it */
+  follow(filter) {
+    const query = `${filter} | fields ${[...FIELDS, ...this.columns].map((field) => JSON.stringify(field)).join(', ')}`;
+    if (query !== feed.tail.query) feed = emptyFeed(query);
     this.#controller.abort();
-    const controller = new AbortController();
-    this.#controller = controller;
-    this.#buffered = [];
+    this.#controller = new AbortController();
     this.#arrivals = [];
-    this.#seenIds.clear();
-    this.#olderIds.clear();
-    this.#position = '';
-    this.#gaps = [];
-    this.#warning = '';
-    setChildren(this.gapBox);
-    const fields = [...FIELDS, ...this.columns].map((field) => `"${field}"`).join(', ');
     this.#startTime = Date.now();
-    setChildren(this.body);
-    while (!controller.signal.aborted) {
-      setChildren(this.errorBox);
-      const attempt = new AbortController();
-      try {
-        const start = this.#position ? { resume_from: this.#position } : { start_offset: '30s' };
-        const params = { query: `${query} | fields ${fields}`, markers: 1, ...start };
-        for await (const line of streamLines('logsql/tail', params, { signal: controller.signal, post: true })) {
-          if (line._tail?.position) this.#addMarker(line._tail);
-          else this.#addRow(line);
-        }
-      } catch (failure) {
-        const error = await findCause(failure, AbortSignal.any([controller.signal, attempt.signal]));
-        if (controller.signal.aborted) return;
-        const isBusy = error instanceof ApiError && error.status === 429;
-        setChildren(this.errorBox, isBusy ? 'The server is busy. Retrying.' : errorNotice(error, () => location.reload()));
-        if (error instanceof ApiError && error.status >= 400 && error.status < 500 && !isBusy) return;
-      }
-      // The connection ended. Reconnect shortly, since the server may be restarting.
-      await new Promise((done) => setTimeout(done, 2000));
-      attempt.abort();
-    }
+    this.#lastMarkerAt = Date.now();
+    setChildren(this.errorBox);
+    this.redraw();
+    void feed.tail.follow(
+      { onRow: (row) => this.#addRow(row), onMarker: () => this.#confirmConnection(), onError: (error) => this.#showError(error) },
+      this.#controller.signal,
+    );
   }
 
-  /** @param {Marker} marker Follows the rows of each round */
-  #addMarker({ position, gap, warning }) {
-    this.#position = position;
-    if (this.#seenIds.size >= MIN_SEEN_IDS && BigInt(position) - this.#seenSince >= MIN_SEEN_NANOS) {
-      this.#olderIds = this.#seenIds;
-      this.#seenIds = new Set();
-      this.#seenSince = BigInt(position);
-    }
-    if (!gap && (warning ?? '') === this.#warning) return;
-    this.#warning = warning ?? '';
-    if (gap) this.#addGap({ from: BigInt(gap.start), to: BigInt(gap.end), cause: gap.cause });
+  redraw() {
+    setChildren(
+      this.body,
+      feed.shown.map((row) => this.#row(row)),
+    );
+    this.#drawGaps();
+    this.#drawHead();
+  }
+
+  #confirmConnection() {
+    this.#lastMarkerAt = Date.now();
+    setChildren(this.errorBox);
+    // A redraw would take the focus from a link.
+    if (gapsKey(feed.tail) !== this.#drawnGaps) this.#drawGaps();
+  }
+
+  /** @param {unknown} error */
+  #showError(error) {
+    const isBusy = error instanceof ApiError && error.status === 429;
+    setChildren(this.errorBox, isBusy ? 'The server is busy. Retrying.' : errorNotice(error, () => this.follow(activeFilter())));
+  }
+
+  #drawGaps() {
+    const { gaps, warning } = feed.tail;
+    this.#drawnGaps = gapsKey(feed.tail);
     setChildren(
       this.gapBox,
-      this.#warning && make('div', {}, `Spans may be missing: ${this.#warning}.`),
-      this.#gaps.map(({ from, to, cause }) =>
+      warning && make('div', {}, `Spans may be missing: ${warning}.`),
+      gaps.map(({ from, to, cause }) =>
         make(
           'div',
           {},
           `Gap at ${formatRange({ from, to })}. Spans may be missing: ${cause}. `,
-          make('a', { href: pageUrl('', { q: getParam('q'), from: toIso(from), to: toIso(to) }) }, 'Open in Explore'),
+          make('a', { href: pageUrl('', { q: getParam('q'), of: 'spans', from: toIso(from), to: toIso(to) }) }, 'Open in Explore'),
         ),
       ),
     );
   }
 
-  /** Joins gaps that overlap, and the oldest two if there are too many. @param {{ from: bigint, to: bigint, cause: string }} gap */
-  #addGap(gap) {
-    const [latest] = this.#gaps;
-    if (latest && gap.from <= latest.to) latest.to = gap.to;
-    else this.#gaps.unshift(gap);
-    const [oldest] = this.#gaps.splice(MAX_GAPS);
-    const kept = this.#gaps.at(-1);
-    if (oldest && kept) kept.from = oldest.from;
-  }
-
   /** @param {Row} row */
   #addRow(row) {
-    // The client and server spans of a call may share an ID.
-    const id = `${row.trace_id} ${row.span_id} ${row.kind} ${row._time}`;
-    const isKnown = this.#seenIds.has(id) || this.#olderIds.has(id);
-    this.#seenIds.add(id);
-    if (isKnown) return;
     const now = Date.now();
     const last = this.#arrivals.at(-1);
     // The initial backlog does not count toward the rate.
@@ -239,15 +217,16 @@ class LiveList {
     else if (last && now - last.at < 200) last.spans += 1;
     else this.#arrivals.push({ at: now, spans: 1 });
     this.#lagMs = now - toMs(parseTime(row._time ?? '') ?? 0n) - Number(row.duration ?? 0) / 1e6;
-    this.#buffered.push(row);
-    if (this.#buffered.length > 2 * MAX_ROWS) this.#buffered.splice(0, MAX_ROWS);
-    if (this.#buffered.length === 1) requestAnimationFrame(() => this.#flush());
+    feed.buffered.push(row);
+    if (feed.buffered.length > 2 * MAX_ROWS) feed.buffered.splice(0, MAX_ROWS);
+    if (feed.buffered.length === 1) requestAnimationFrame(() => this.#controller.signal.aborted || this.#flush());
   }
 
   #flush() {
-    if (!this.#isPaused && this.#buffered.length) {
-      const rows = this.#buffered.splice(0).slice(-MAX_ROWS).reverse();
+    if (!this.#isPaused && feed.buffered.length) {
+      const rows = feed.buffered.splice(0).slice(-MAX_ROWS).reverse();
       this.body.prepend(...rows.map((row) => this.#row(row)));
+      feed.shown = [...rows, ...feed.shown].slice(0, MAX_ROWS);
       while (this.body.rows.length > MAX_ROWS) this.body.lastElementChild?.remove();
     }
     this.#drawHead();
@@ -258,18 +237,24 @@ class LiveList {
     while (this.#arrivals[0] && this.#arrivals[0].at < since) this.#arrivals.shift();
     const spans = this.#arrivals.reduce((sum, item) => sum + item.spans, 0);
     const seconds = Math.min(RATE_WINDOW_SECONDS, Math.max(1, (Date.now() - this.#startTime - BACKLOG_MS) / 1000));
-    const waiting = this.#buffered.length;
+    const silenceMs = Date.now() - this.#lastMarkerAt;
+    const waiting = feed.buffered.length;
     const state = this.#isPaused
       ? `Paused: ${waiting >= MAX_ROWS ? `more than ${count(MAX_ROWS)}` : count(waiting)} waiting`
       : this.body.rows.length
         ? ''
         : `Waiting for spans${getParam('env') && ` of the environment “${getParam('env')}”`}`;
+    const action = feed.isPausedByUser ? 'Resume' : 'Pause';
+    if (this.button.textContent !== action) this.button.textContent = action;
     setChildren(
       this.stats,
       // Senders export in batches, so show a rate of zero only after a full window.
       (spans > 0 || seconds >= RATE_WINDOW_SECONDS) &&
         make('span', {}, make('b', {}, rate(spans / seconds)), make('span', { class: 'second' }, ' spans per second')),
       make('span', { class: this.#isPaused ? 'warning' : 'second' }, state),
+      silenceMs > SILENCE_WARNING_MS &&
+        !this.errorBox.hasChildNodes() &&
+        make('span', { class: 'warning' }, `The server has not responded for ${duration(silenceMs * 1e6)}`),
       this.#lagMs > LAG_WARNING_MS &&
         spans > 0 &&
         make(
@@ -308,15 +293,5 @@ class LiveList {
   }
 }
 
-/**
- * A broken stream has no message, whereas a query names the storage node or member that is down.
- * @param {unknown} failure
- * @param {AbortSignal} signal
- */
-async function findCause(failure, signal) {
-  if (failure instanceof ApiError) return failure;
-  return queryRows('_time:1s | stats count()', {}, { signal }).then(
-    () => failure,
-    (error) => error,
-  );
-}
+/** Changes whenever the gaps or the warning do. @param {Tail} tail */
+const gapsKey = ({ gaps, warning }) => `${gaps[0]?.to} ${warning}`;
