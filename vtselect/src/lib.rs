@@ -13,6 +13,7 @@ mod config;
 mod erase;
 mod export;
 mod federation;
+mod form;
 mod http_client;
 pub mod jaeger;
 mod limit_caveat;

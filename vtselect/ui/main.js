@@ -132,9 +132,9 @@ function handleLinkClick(event) {
   const link = event.target instanceof Element ? event.target.closest('a') : null;
   if (!link || event.defaultPrevented || event.button !== 0 || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
   const to = new URL(link.href, location.href);
-  if (link.target || link.download || to.origin !== location.origin || !to.pathname.startsWith(basePath()) || to.hash) return;
+  if (link.target || link.download || to.origin !== location.origin || !to.pathname.startsWith(basePath())) return;
   event.preventDefault();
-  navigate(to.pathname + to.search);
+  navigate(to.pathname + to.search + to.hash);
 }
 
 /** Because of `<base>`, following a fragment link would load the base URL. @param {Event} event */

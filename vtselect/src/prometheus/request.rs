@@ -1,21 +1,17 @@
 //! Extracts the parameters of an API request from the URL, a form body, or both.
 
-use super::error::PromApiError;
+use super::error::{PromApiError, PrometheusErrorFormat};
+use crate::form::read_form_and_url;
 use axum::extract::{FromRequest, Request};
-use axum::http::header::CONTENT_TYPE;
 use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::scalar::{TimeRole, check_end_date, parse_duration};
-use common_server::http::victoriatraces::{RouteGroup, check_options};
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::tenant_from_headers;
 use std::time::Duration;
 use vtselect_go_formats::duration;
-use vtselect_runner::http::{UrlParams, read_body};
+use vtselect_runner::http::UrlParams;
 use vtselect_runner::query::{QueryRequest, ResultKind, parse_time_param};
-
-/// Maximum size of a form body.
-const MAX_FORM_BYTES: usize = 1 << 20;
 
 /// The parameters and tenant of a Prometheus API request.
 #[derive(Clone, Debug)]
@@ -32,15 +28,7 @@ impl<S: Send + Sync> FromRequest<S> for PromApiRequest {
 
     async fn from_request(request: Request, _: &S) -> Result<Self, PromApiError> {
         let (parts, body) = request.into_parts();
-        let content_type = parts.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
-        let is_form = content_type.is_some_and(|kind| kind.starts_with("application/x-www-form-urlencoded"));
-        let mut query = parts.uri.query().unwrap_or_default().to_owned();
-        if is_form {
-            let form = read_body(body, MAX_FORM_BYTES, "form").await?;
-            query = format!("{}&{query}", String::from_utf8_lossy(&form));
-            check_options(RouteGroup::OtherQueries, &query, &parts.headers)
-                .map_err(|error| PromApiError::bad_request(error.to_string()))?;
-        }
+        let query = read_form_and_url::<PrometheusErrorFormat>(&parts, body).await?;
         Ok(Self {
             params: UrlParams::parse(Some(&query)),
             tenant: tenant_from_headers(&parts.headers)

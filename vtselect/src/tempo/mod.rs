@@ -61,7 +61,7 @@ impl TempoApi {
             .route("/api/traces/{id}", get(handlers::trace))
             .route("/api/v2/traces/{id}", get(handlers::trace_v2))
             .route("/api/v2/traces/diff", post(handlers::diff))
-            .route("/api/search", get(handlers::search))
+            .route("/api/search", get(handlers::search).post(handlers::search))
             .route("/api/search/tags", get(handlers::tags))
             .route("/api/v2/search/tags", get(handlers::tags_v2))
             .route("/api/search/tag/{tag}/values", get(handlers::tag_values))
@@ -69,8 +69,8 @@ impl TempoApi {
             // Grafana does not escape `/` in tag names, so a name can span several path segments.
             .route("/api/search/tag/{tag}/{*rest}", get(handlers::tag_values))
             .route("/api/v2/search/tag/{tag}/{*rest}", get(handlers::tag_values_v2))
-            .route("/api/metrics/query", get(metrics::instant))
-            .route("/api/metrics/query_range", get(metrics::range))
+            .route("/api/metrics/query", get(metrics::instant).post(metrics::instant))
+            .route("/api/metrics/query_range", get(metrics::range).post(metrics::range))
             .fallback(handlers::unknown_endpoint)
             .with_state(Arc::new(self))
     }

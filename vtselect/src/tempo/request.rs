@@ -2,9 +2,10 @@
 //! message are converted to the same parameters.
 
 use super::TempoApi;
-use super::error::TempoApiError;
+use super::error::{TempoApiError, TempoErrorFormat};
 use super::session::TempoSession;
-use axum::extract::FromRequestParts;
+use crate::form::read_form_and_url;
+use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::header::ACCEPT;
 use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderMap};
@@ -49,6 +50,18 @@ impl TempoCall {
             wants_llm_json: false,
             caller: QueryCaller::from_extensions(extensions),
             path_and_query: format!("{path}?{query}"),
+        })
+    }
+
+    fn from_http(parts: &Parts, query: &str) -> Result<Self, TempoApiError> {
+        let accepted = parts.headers.get_all(ACCEPT).iter();
+        let accepted: Vec<&str> = accepted.filter_map(|value| value.to_str().ok()).collect();
+        let accepts = |name: &str| accepted.iter().any(|types| types.contains(name));
+        let wants_protobuf = accepts("application/protobuf");
+        Ok(Self {
+            wants_protobuf,
+            wants_llm_json: !wants_protobuf && !accepts("application/json") && accepts(LLM_MEDIA_TYPE),
+            ..Self::new(parts.uri.path(), query, &parts.headers, &parts.extensions)?
         })
     }
 
@@ -223,15 +236,19 @@ impl<S: Send + Sync> FromRequestParts<S> for TempoCall {
     type Rejection = TempoApiError;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, TempoApiError> {
-        let accepted = parts.headers.get_all(ACCEPT).iter();
-        let accepted: Vec<&str> = accepted.filter_map(|value| value.to_str().ok()).collect();
-        let accepts = |name: &str| accepted.iter().any(|types| types.contains(name));
-        let query = parts.uri.query().unwrap_or_default();
-        let wants_protobuf = accepts("application/protobuf");
-        Ok(Self {
-            wants_protobuf,
-            wants_llm_json: !wants_protobuf && !accepts("application/json") && accepts(LLM_MEDIA_TYPE),
-            ..Self::new(parts.uri.path(), query, &parts.headers, &parts.extensions)?
-        })
+        Self::from_http(parts, parts.uri.query().unwrap_or_default())
+    }
+}
+
+/// A call whose parameters may also be in a form, because its query may be too long for a URL.
+pub(super) struct TempoFormCall(pub(super) TempoCall);
+
+impl<S: Send + Sync> FromRequest<S> for TempoFormCall {
+    type Rejection = TempoApiError;
+
+    async fn from_request(request: Request, _: &S) -> Result<Self, TempoApiError> {
+        let (parts, body) = request.into_parts();
+        let query = read_form_and_url::<TempoErrorFormat>(&parts, body).await?;
+        TempoCall::from_http(&parts, &query).map(Self)
     }
 }

@@ -166,6 +166,29 @@ async fn matched_span_ids(router: &Router, query: &str) -> Vec<String> {
 }
 
 #[tokio::test]
+async fn a_long_list_of_spansets_is_accepted_in_a_form() {
+    let router = router().await;
+    let mut spansets = vec![r#"{ name = "other" }"#; 300];
+    spansets.push(r#"{ name = "Cart.Get" }"#);
+    let query = spansets.join(" || ");
+    assert_eq!(matched_span_ids(&router, &query).await, ["3"]);
+    for (path, query, expected) in [
+        ("search", query, TRACE_ID),
+        ("metrics/query", "{ } | rate() by (name)".to_owned(), "Cart.Get"),
+        ("metrics/query_range", "{ } | rate() by (name)".to_owned(), "Cart.Get"),
+    ] {
+        let query: String = url::form_urlencoded::byte_serialize(query.as_bytes()).collect();
+        let request = Request::post(format!("/select/tempo/api/{path}"))
+            .header("content-type", "application/x-www-form-urlencoded")
+            .body(Body::from(format!("q={query}")));
+        let response = router.clone().oneshot(request.unwrap()).await.unwrap();
+        let body = to_bytes(response.into_body(), 1 << 20).await.unwrap();
+        let body = String::from_utf8_lossy(&body);
+        assert!(body.contains(expected), "{path}: {body}");
+    }
+}
+
+#[tokio::test]
 async fn search_responses_match_the_tempo_format() {
     let router = router().await;
     let response = search(

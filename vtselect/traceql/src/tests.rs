@@ -158,6 +158,9 @@ fn errors_report_the_position_and_what_was_expected() {
 fn long_and_deep_queries_do_not_overflow_the_stack() {
     let many = vec![".a = 1"; 5_000].join(" || ");
     assert!(parse(&format!("{{ {many} }}")).is_ok());
+    for operator in [" || ", " && "] {
+        assert!(parse(&vec!["{ .a = 1 }"; 5_000].join(operator)).is_ok());
+    }
     for deep in [
         format!("{{ {}.a{} }}", "(".repeat(50_000), ")".repeat(50_000)),
         format!("{{ {}.a }}", "!".repeat(50_000)),

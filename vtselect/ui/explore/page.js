@@ -148,7 +148,7 @@ function openLogsQl(root, signal, colorsAssigned) {
     ifChanged('tools', ['chart', 'compare'].map(getParam), () => setChildren(overlays.tools, chartTools()));
     loadCharts(charts, query, ifChanged, compared, overlays);
     ifChanged('noticed', [query.range, query.typed, getParam('suspect'), refreshCount()], () => anomalies.show(query, summaryLoaded));
-    ifChanged('tabs', [location.search], () => drawTabs(tabs));
+    ifChanged('tabs', [location.href], () => drawTabs(tabs));
     ifChanged(
       'tab',
       [base, query.pipes, query.select, query.only, ...['tab', 'sort', 'order', 'columns', 'by', 'kind', 'extrapolate'].map(getParam)],

@@ -37,7 +37,7 @@ function record() {
   const latest = {
     ...item,
     title: document.title.replace(/ · vt$/, ''),
-    href: location.pathname + location.search,
+    href: location.pathname + location.search + location.hash,
     tenant: getParam('tenant'),
     at: Date.now(),
   };

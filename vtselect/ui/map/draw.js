@@ -1,6 +1,6 @@
 // Draws the map: services as boxes, and calls as lines whose width shows the rate, with their numbers in columns above them.
 
-import { getParam, pageUrl } from '../shared/address.js';
+import { currentParams, getParam, pageUrl } from '../shared/address.js';
 import { colorIndex } from '../shared/color.js';
 import { make, svg } from '../shared/dom.js';
 import { duration, bidiIsolate, rate, formatPercent } from '../shared/format.js';
@@ -194,6 +194,6 @@ function drawBox(box, columns, { center, isSilent, highlight }) {
 /** @param {Box} box */
 function boxUrl({ kind, name }) {
   if (kind === 'more' || name === OTHER_ADDRESSES) return null;
-  if (kind === 'group') return pageUrl('map', { ...Object.fromEntries(new URLSearchParams(location.search)), open: name });
+  if (kind === 'group') return pageUrl('map', { ...Object.fromEntries(currentParams()), open: name });
   return name ? pageUrl('map', { service: name, q: getParam('q') }) : pageUrl('', { q: fieldMissing(SERVICE) });
 }

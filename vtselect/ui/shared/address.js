@@ -2,6 +2,9 @@
 
 /** @typedef {Record<string, string | null | undefined>} ParamChanges null, undefined and '' remove a parameter */
 
+/** Servers and proxies reject a long URL, so a longer parameter is stored in the fragment, which browsers do not send. */
+const MAX_SENT_PARAM_LENGTH = 2000;
+
 const watchers = new Set();
 
 /** The base path of all pages, with a trailing slash: `/ui/` or `/prefix/ui/`. */
@@ -21,9 +24,13 @@ export function pagePath() {
   return pathname.startsWith(basePath()) ? pathname.slice(basePath().length).replace(/\/$/, '') : '';
 }
 
+/** A copy of all parameters of the page. */
+export const currentParams = () =>
+  new URLSearchParams(`${location.search}&${location.hash.startsWith('#?') ? location.hash.slice(2) : ''}`);
+
 /** @param {string} name @returns {string} '' if the parameter is absent */
 export function getParam(name) {
-  return new URLSearchParams(location.search).get(name) ?? '';
+  return currentParams().get(name) ?? '';
 }
 
 /** Encodes names as one comma-separated parameter. @param {string[]} names */
@@ -54,9 +61,9 @@ export const selectedMembers = () => decodeList(getParam('members'));
  * @param {{ replace?: boolean }} [options] `replace` adds no history entry, for example while typing
  */
 export function setParams(changes, options = {}) {
-  const params = new URLSearchParams(location.search);
+  const params = currentParams();
   applyChanges(params, changes);
-  updateHistory(location.pathname + queryString(params), options.replace === true);
+  updateHistory(location.pathname + serializeParams(params), options.replace === true);
 }
 
 /**
@@ -72,7 +79,7 @@ export function pageUrl(to, changes = {}) {
     if (value) params.set(name, value);
   }
   applyChanges(params, changes);
-  return basePath() + to + queryString(params);
+  return basePath() + to + serializeParams(params);
 }
 
 /** Navigates to a URL built by `pageUrl`. @param {string} href @param {{ replace?: boolean }} [options] */
@@ -109,6 +116,16 @@ function applyChanges(params, changes) {
     if (value === null || value === undefined || value === '') params.delete(name);
     else params.set(name, value);
   }
+}
+
+/** The query string and the fragment of a URL. @param {URLSearchParams} params */
+function serializeParams(params) {
+  const [sent, long] = [new URLSearchParams(), new URLSearchParams()];
+  for (const [name, value] of params) {
+    const isLong = new URLSearchParams({ [name]: value }).toString().length > MAX_SENT_PARAM_LENGTH;
+    (isLong ? long : sent).append(name, value);
+  }
+  return queryString(sent) + (long.size ? `#${queryString(long)}` : '');
 }
 
 /** Builds a query string, leaving characters unescaped where that is allowed. @param {URLSearchParams} params */

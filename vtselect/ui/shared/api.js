@@ -32,7 +32,7 @@ const MAX_URL_QUERY_LENGTH = 4000;
  * @param {string} path
  * @param {URLSearchParams} form
  */
-const needsPost = (path, form) => path.startsWith('logsql/') && form.toString().length > MAX_URL_QUERY_LENGTH;
+const needsPost = (path, form) => /^(logsql\/|tempo\/api\/(search$|metrics\/))/.test(path) && form.toString().length > MAX_URL_QUERY_LENGTH;
 
 let partialAllowed = false;
 let lastPartialReason = '';

@@ -1,6 +1,6 @@
 // Copies the query behind a chart or table: as LogsQL, as a curl command, or as an alerting rule.
 
-import { SCOPE_PARAMS, apiBase, getParam } from './address.js';
+import { pagePath, pageUrl, apiBase, getParam } from './address.js';
 import { tenantHeaders } from './api.js';
 import { icon, make } from './dom.js';
 import { environmentFilter } from './environment.js';
@@ -78,9 +78,7 @@ const ENDED_RECENTLY = '_time:7d end_time_unix_nano:>now-5m end_time_unix_nano:<
 
 /** A rule that fires if more than 5 % failed in the last five minutes. Its link opens the Differences tab. @param {QueryScope} scope */
 export function alertRule(scope) {
-  const link = new URL(location.href);
-  link.search = new URLSearchParams({ q: scope.typed, tab: 'differs', select: 'failed', range: '30m' }).toString();
-  for (const name of SCOPE_PARAMS) if (getParam(name)) link.searchParams.set(name, getParam(name));
+  const link = new URL(pageUrl(pagePath(), { q: scope.typed, tab: 'differs', select: 'failed', range: '30m' }), location.href);
   return `groups:
   - name: traces
     type: vlogs

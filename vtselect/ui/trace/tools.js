@@ -90,7 +90,7 @@ export function tabs(view) {
       const to = new URL(location.href);
       if (name === 'timeline') to.searchParams.delete('view');
       else to.searchParams.set('view', name);
-      tab.href = to.pathname + to.search;
+      tab.href = to.pathname + to.search + to.hash;
       if (name === viewName()) tab.setAttribute('aria-current', 'page');
       else tab.removeAttribute('aria-current');
       tab.hidden = name === 'conversation' && name !== viewName() && !view.transcript?.turns.length;

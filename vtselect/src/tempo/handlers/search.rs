@@ -3,7 +3,7 @@
 use crate::tempo::TempoApi;
 use crate::tempo::encoding;
 use crate::tempo::error::TempoApiError;
-use crate::tempo::request::TempoCall;
+use crate::tempo::request::TempoFormCall;
 use crate::tempo::search_execution::{MAX_INLINE_TRACES, RunningTempoSearch, SearchDelivery};
 use axum::extract::State;
 use axum::response::Response;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// `GET /api/search?q=` with TraceQL, or `?tags=`.
 pub(in crate::tempo) async fn search(
     State(api): State<Arc<TempoApi>>,
-    call: TempoCall,
+    TempoFormCall(call): TempoFormCall,
 ) -> Result<Response, TempoApiError> {
     let mut search = RunningTempoSearch::begin(&api, &call, SearchDelivery::Single).await?;
     let response = search.next().await?.unwrap_or_default();

@@ -31,7 +31,7 @@ use super::TempoApi;
 use super::encoding;
 use super::error::TempoApiError;
 use super::message::QueryInstantResponse;
-use super::request::TempoCall;
+use super::request::{TempoCall, TempoFormCall};
 use axum::extract::State;
 use axum::response::Response;
 use common_plan::contract::QueryError;
@@ -42,7 +42,10 @@ use serde::Serialize;
 use std::sync::Arc;
 
 /// `GET /api/metrics/query_range`
-pub(super) async fn range(State(api): State<Arc<TempoApi>>, call: TempoCall) -> Result<Response, TempoApiError> {
+pub(super) async fn range(
+    State(api): State<Arc<TempoApi>>,
+    TempoFormCall(call): TempoFormCall,
+) -> Result<Response, TempoApiError> {
     handle_metrics_query(
         &api,
         &call,
@@ -53,7 +56,10 @@ pub(super) async fn range(State(api): State<Arc<TempoApi>>, call: TempoCall) -> 
 }
 
 /// `GET /api/metrics/query`
-pub(super) async fn instant(State(api): State<Arc<TempoApi>>, call: TempoCall) -> Result<Response, TempoApiError> {
+pub(super) async fn instant(
+    State(api): State<Arc<TempoApi>>,
+    TempoFormCall(call): TempoFormCall,
+) -> Result<Response, TempoApiError> {
     handle_metrics_query(
         &api,
         &call,

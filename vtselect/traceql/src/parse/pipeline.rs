@@ -25,6 +25,14 @@ pub(super) enum PipelineFragment {
     Metrics(MetricsExpr),
 }
 
+/// An operand in a list such as `a || b || c`.
+struct ChainOperand {
+    fragment: PipelineFragment,
+    height: usize,
+    /// The byte offset at which errors are reported.
+    operator_offset: usize,
+}
+
 const AGGREGATE_OPS: [TraceQlAggregateOp; 4] = [
     TraceQlAggregateOp::Min,
     TraceQlAggregateOp::Max,
@@ -208,14 +216,47 @@ impl TraceQlParser {
         while let Some((symbol, precedence)) =
             operator_precedence(self.peek()).filter(|(_, precedence)| *precedence >= min_precedence)
         {
-            let offset = self.offset();
-            let left_height = self.height;
-            self.next += 1;
-            let right = self.nested(|parser| parser.parse_fragment(precedence + u8::from(symbol != "^")))?;
-            self.add_tree_level(left_height)?;
-            left = join_fragments(left, symbol, right).map_err(|reason| RawParseError::syntax(offset, reason))?;
+            let first = self.chain_operand(left, self.offset());
+            let mut rest = Vec::new();
+            // Only `&&` and `||` are associative.
+            while rest.is_empty() || precedence == PREC_LOGICAL && self.at_symbol(symbol) {
+                let offset = self.offset();
+                self.next += 1;
+                let right = self.nested(|parser| parser.parse_fragment(precedence + u8::from(symbol != "^")))?;
+                rest.push(self.chain_operand(right, offset));
+            }
+            left = self.join_chain(first, symbol, rest)?;
         }
         Ok(left)
+    }
+
+    /// Adds its height to the fragment that was parsed last.
+    fn chain_operand(&self, fragment: PipelineFragment, operator_offset: usize) -> ChainOperand {
+        ChainOperand {
+            fragment,
+            height: self.height,
+            operator_offset,
+        }
+    }
+
+    /// Joins the operands of one operator into a balanced tree, so that a long list is not a deep one.
+    fn join_chain(
+        &mut self,
+        first: ChainOperand,
+        symbol: &str,
+        mut rest: Vec<ChainOperand>,
+    ) -> Result<PipelineFragment, RawParseError> {
+        let mut second_half = rest.split_off(rest.len() / 2).into_iter();
+        let Some(middle) = second_half.next() else {
+            self.height = first.height;
+            return Ok(first.fragment);
+        };
+        let offset = middle.operator_offset;
+        let left = self.join_chain(first, symbol, rest)?;
+        let left_height = self.height;
+        let right = self.join_chain(middle, symbol, second_half.collect())?;
+        self.add_tree_level(left_height)?;
+        join_fragments(left, symbol, right).map_err(|reason| RawParseError::syntax(offset, reason))
     }
 
     fn parse_operand(&mut self) -> Result<PipelineFragment, RawParseError> {
