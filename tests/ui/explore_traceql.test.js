@@ -58,6 +58,11 @@ test('stream filters are LogsQL, and other queries with a brace are TraceQL', ()
     '{name="x"} | rate()',
     '{ name="x" } | by (kind) count() n | filter n:>5',
     '{name="x"} | stats by (name) rate() r',
+    '{} | rate()',
+    '{ name = "x" } | count()',
+    '{ name = "x" } | stats count()',
+    '{ name = "x" } duration:>100ms',
+    '{ name = "a", resource_attr:service.name = "b" }',
   ];
   assert.deepEqual(logsql.filter(isTraceQl), []);
   const traceql = [
@@ -74,6 +79,14 @@ test('stream filters are LogsQL, and other queries with a brace are TraceQL', ()
     '{} | rate() by (name)',
     '{} | by(name)',
     '{ name = "x"',
+    '{ service.name = "shop" }',
+    '{ service = "shop" } | rate()',
+    '{ name = "x" } | rat()',
+    '{} | rat()',
+    '{ name == "x" }',
+    '{ name = "x", status = error }',
+    '{ name = "x" } | rate()[5m]',
+    '{ name = "x" } by (kind)',
   ];
   assert.deepEqual(traceql.filter(isTraceQl), traceql);
 });
@@ -172,6 +185,37 @@ test('a syntax error shows its position and its correction', async () => {
   await page.locator('textarea').press('Enter');
   await page.getByRole('button', { name: 'Search for { status = error }' }).click();
   await page.locator('.spansets').waitFor();
+});
+
+test('a mistyped name gets the nearest right one', async () => {
+  const page = await browser.page(urlOf('{ }'), { mayFail: true });
+  const run = async (/** @type {string} */ query) => {
+    await page.locator('textarea').fill(query);
+    await page.locator('textarea').press('Enter');
+  };
+  for (const [typed, meant] of /** @type {const} */ ([
+    ['{ duraton > 1s }', '{ duration > 1s }'],
+    ['{ service.name = "shop" }', '{ resource.service.name = "shop" }'],
+    ['{ name = "GET /cart" } | rat()', '{ name = "GET /cart" } | rate()'],
+  ])) {
+    await run(typed);
+    await page.getByRole('button', { name: `Search for ${meant}` }).waitFor();
+    assert.doesNotMatch(await page.locator('.refused').innerText(), /Grafana/);
+  }
+  await run('{ span.http.rout = "/cart" }');
+  await page.getByText('did you mean "http.route"').waitFor();
+});
+
+test('a query that is too long for a URL runs, also after a reload', async () => {
+  const page = await browser.page(urlOf('{ }'));
+  const query = `{ name = "GET /cart" || name = "${'at Cart.load(Cart.java:12) '.repeat(3000)}" }`;
+  await page.locator('.spansets').waitFor();
+  await page.locator('textarea').fill(query);
+  await page.locator('textarea').press('Enter');
+  await page.waitForURL(/#\?q=/);
+  await page.reload();
+  await page.locator('.matched', { hasText: 'GET /cart' }).first().waitFor();
+  assert.equal(await page.locator('textarea').inputValue(), query);
 });
 
 test('traces, series and errors are accessible', async () => {

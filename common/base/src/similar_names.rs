@@ -4,10 +4,33 @@
 const MAX_COMPARED_BYTES: usize = 200;
 /// A name that is less similar than this has another meaning.
 const MIN_SIMILARITY: f64 = 0.65;
+/// From this length on, a name with two typos is still recognizable.
+const LONG_NAME_BYTES: usize = 12;
 
 /// Returns the candidate that differs from `name` only by a typo, or by having more or fewer words.
 pub fn closest_match<T: AsRef<str>>(name: &str, candidates: impl IntoIterator<Item = T>) -> Option<T> {
     most_similar(name, candidates).filter(|candidate| similarity(name, candidate.as_ref()) >= MIN_SIMILARITY)
+}
+
+/// Returns the candidate that differs from `name` only by case and by one typo, or by two if it is long. Unlike
+/// [`closest_match`], this suits a `name` that may well be right, such as `hostname` beside `rootName`.
+pub fn typo_match<T: AsRef<str>>(name: &str, candidates: impl IntoIterator<Item = T>) -> Option<T> {
+    if name.len() > MAX_COMPARED_BYTES {
+        return None;
+    }
+    let name = name.to_lowercase();
+    let max_typos = if name.len() < LONG_NAME_BYTES { 1 } else { 2 };
+    let scored = candidates
+        .into_iter()
+        .filter(|candidate| candidate.as_ref().len().abs_diff(name.len()) <= max_typos)
+        .map(|candidate| {
+            (
+                strsim::osa_distance(&name, &candidate.as_ref().to_lowercase()),
+                candidate,
+            )
+        });
+    let (typos, best) = scored.min_by_key(|(typos, _)| *typos)?;
+    (typos <= max_typos).then_some(best)
 }
 
 /// Returns the most similar candidate, however different it is. Case and separators break a tie, and then the order.
@@ -79,6 +102,18 @@ mod tests {
             ("", None),
         ] {
             assert_eq!(closest_match(name, KNOWN), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn only_typos_are_matched_strictly() {
+        for (name, expected) in [
+            ("HTTPListenAdrd", Some("httpListenAddr")),
+            ("storage_data_path", Some("storageDataPath")),
+            ("httpAddr", None),
+            ("error", None),
+        ] {
+            assert_eq!(typo_match(name, KNOWN), expected, "{name}");
         }
     }
 

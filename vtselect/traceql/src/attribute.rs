@@ -202,10 +202,14 @@ impl IntrinsicField {
         )
     }
 
+    /// Returns the names of all fields.
+    pub(super) fn names() -> impl Iterator<Item = &'static str> {
+        intrinsics().map(|(text, _)| text)
+    }
+
     /// Returns all names of the form `scope:...`.
     pub(super) fn names_in_scope(scope: &str) -> impl Iterator<Item = &'static str> {
-        let names = intrinsics().map(|(text, _)| text);
-        names.filter(move |name| name.split_once(':').is_some_and(|(prefix, _)| prefix == scope))
+        Self::names().filter(move |name| name.split_once(':').is_some_and(|(prefix, _)| prefix == scope))
     }
 
     fn static_type(self) -> TraceQlType {

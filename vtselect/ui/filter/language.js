@@ -20,15 +20,25 @@ const TRACEQL_CONTINUATIONS = [
   /\|\s*(count|min|max|avg|sum)\s*\([^()]*\)[\s)]*[<>=!*/+-]/,
 ];
 
+/** TraceQL is written `{ name = "x" }`, and LogsQL `{name="x"}`. */
+const TRACEQL_STYLE = /^\s+([\w.]+\s*[=!]|$)/;
+/** The labels that only LogsQL has. */
+const LOGSQL_LABEL = /_attr:|""\s*[=!]/;
+/** What may follow the braces in both languages. */
+const COMMON_CONTINUATION = /^[\s)]*(\|\s*rate\s*\(\s*\))?$/;
+/** What may follow the braces of a mistyped TraceQL query: a range, a grouping, or a function that is not one of LogsQL's usual ones. */
+const MISTYPED_CONTINUATION = /^[\s)]*(\[|by\s*\(|\|\s*(?!(count|count_uniq|min|max|avg|sum|by|sort|uniq)\(|rate\(\)$)\w+\()/;
+
 /** @param {string} query */
 export function isTraceQl(query) {
   const syntax = withoutStrings(query);
   if (!/^[(\s]*\{/.test(syntax)) return false;
   const [, conditions, rest = ''] = STREAM_FILTER.exec(syntax) ?? [];
   if (conditions === undefined || TRACEQL_CONTINUATIONS.some((pattern) => pattern.test(rest))) return true;
-  // A query that is valid in both languages is told by its style: `{ name = "x" }` is TraceQL, and `{name="x"}` is LogsQL.
-  const isValidInBoth = /^\s*(name\s*(=~?|![=~])\s*""\s*)?$/.test(conditions) && /^[\s)]*(\|\s*rate\s*\(\s*\))?$/.test(rest);
-  return isValidInBoth && /^\s/.test(conditions);
+  if (conditions === '') return MISTYPED_CONTINUATION.test(rest);
+  // A query that is valid in both languages, or in neither, is told by its style.
+  const hasTraceQlStyle = TRACEQL_STYLE.test(conditions) && !LOGSQL_LABEL.test(conditions);
+  return hasTraceQlStyle && (COMMON_CONTINUATION.test(rest) || MISTYPED_CONTINUATION.test(rest));
 }
 
 /** True if a TraceQL query returns time series instead of traces. @param {string} query */

@@ -67,6 +67,7 @@ async fn alternatives_patterns_and_aggregates_are_explained() {
         (r#"{ span.http.status_code =~ "50[0]" }"#, "with an operator such as"),
         (r#"{ span.http.status_code !~ "2.." }"#, "with an operator such as"),
         ("{ } | avg(resource.ratio) > 0", "write span.ratio"),
+        ("{ span.http.staus_code = 500 }", r#"did you mean "http.status_code"?"#),
     ] {
         let found = warning(&router, "tempo/api/search", &[("q", query)]).await;
         assert!(found.contains(expected), "{query}: {found}");

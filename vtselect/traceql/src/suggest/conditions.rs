@@ -6,7 +6,7 @@ use crate::attribute::AttributeScope;
 use crate::{parse, parse_attribute};
 use common_plan::query::derived::DerivedField;
 
-const COMPARISON_OPERATORS: [&str; 15] = [
+pub(super) const COMPARISON_OPERATORS: [&str; 15] = [
     "=", "==", "!=", "<>", "=~", "!~", "<", "<=", ">", ">=", "is", "in", "like", "contains", "matches",
 ];
 

@@ -1,13 +1,14 @@
 //! Suggests the query that an invalid one was probably meant to be. People and LLMs often write TraceQL like PromQL or
-//! SQL: with `[5m]`, `where`, `by (…)` before the function, `count()`, single quotes, and unscoped names. A suggestion
-//! always parses. If any word is not understood there is no suggestion, because dropping the word would change the
-//! meaning of the query.
+//! SQL: with `[5m]`, `where`, `by (…)` before the function, `count()`, single quotes, unscoped names and typos. A
+//! suggestion always parses. If any word is not understood there is no suggestion, because dropping the word would
+//! change the meaning of the query.
 
 mod conditions;
 mod lenient_lexer;
 mod rebuild;
 #[cfg(test)]
 mod tests;
+mod typos;
 
 use super::ast::TraceQlBody;
 use super::parse;
@@ -25,12 +26,10 @@ pub fn suggest_query(text: &str) -> Option<String> {
     if let Some(id) = pasted_trace_id(text) {
         return Some(format!("{{ trace:id = \"{id}\" }}"));
     }
-    let tokens = Some(text)
-        .filter(|text| text.len() <= MAX_INPUT_BYTES)
-        .and_then(tokenize)?;
+    let (spelled, tokens) = spell_and_tokenize(text)?;
     let parses = |suggestion: &String| suggestion != text && parse(suggestion).is_ok();
-    let fixed = fix_in_place(text, &tokens).filter(parses);
-    fixed.or_else(|| rebuild::rebuild_query(text, &tokens, false).filter(parses))
+    let fixed = fix_in_place(&spelled, &tokens).filter(parses);
+    fixed.or_else(|| rebuild::rebuild_query(&spelled, &tokens, false).filter(parses))
 }
 
 /// Returns the id if `text` is a trace id or a header with one. Short numbers and words in base64 could be anything.
@@ -43,16 +42,24 @@ fn pasted_trace_id(text: &str) -> Option<String> {
 
 /// Suggests a metrics query. If `text` is a search, the suggestion counts its spans.
 pub fn suggest_metrics_query(text: &str) -> Option<String> {
-    let tokens = Some(text)
-        .filter(|text| text.len() <= MAX_INPUT_BYTES)
-        .and_then(tokenize)?;
+    let (spelled, tokens) = spell_and_tokenize(text)?;
     let is_metrics = |suggestion: &String| {
         suggestion != text && parse(suggestion).is_ok_and(|query| matches!(query.body, TraceQlBody::Metrics(_)))
     };
-    let fixed = fix_in_place(text, &tokens);
+    let fixed = fix_in_place(&spelled, &tokens);
     let counted = fixed.as_ref().map(|text| format!("{text} | count_over_time()"));
-    let candidates = [rebuild::rebuild_query(text, &tokens, true), fixed, counted];
+    let candidates = [rebuild::rebuild_query(&spelled, &tokens, true), fixed, counted];
     candidates.into_iter().flatten().find(is_metrics)
+}
+
+/// Returns `text` without its typos, and the tokens of that.
+fn spell_and_tokenize(text: &str) -> Option<(String, Vec<LenientToken>)> {
+    if text.len() > MAX_INPUT_BYTES {
+        return None;
+    }
+    let spelled = typos::fix_typos(text, &tokenize(text)?)?;
+    let tokens = tokenize(&spelled)?;
+    Some((spelled, tokens))
 }
 
 /// Returns `text` with its filters corrected and its range selectors removed.

@@ -189,7 +189,7 @@ fn function_name(word: &str) -> String {
     word.to_lowercase().trim_end_matches("_over_time").to_owned()
 }
 
-fn is_function(word: &str) -> bool {
+pub(super) fn is_function(word: &str) -> bool {
     const OTHER_FUNCTION_NAMES: [&str; 8] = [
         "rate",
         "irate",

@@ -27,11 +27,20 @@ status = error and duration > 500 ms => { status = error && duration > 500ms }
 { span."a key" is not null && name =~ "\d+" } => { span."a key" != nil && name =~ "\\d+" }
 { error = true, span_kind = 'SPAN_KIND_SERVER' } => { status = error && kind = server }
 {derived.peer="x"} => { derived:peer = "x" }
+{ derived:peers = "x" } => { derived:peer = "x" }
+{ duraton > 1s } => { duration > 1s }
+{ service.name = "shop" } => { resource.service.name = "shop" }
+{ name = "x" } | rat() => { name = "x" } | rate()
+{ stauts = eror && span:knd = sever } => { status = error && span:kind = server }
+{ resouce.service.name = "shop" && rootname = "x" } => { resource.service.name = "shop" && rootName = "x" }
+{ } | quantile_overtime(duraton, 0.9) by (nme) => { } | quantile_over_time(duration, 0.9) by (name)
+{ } | selct(status_message) => { } | select(statusMessage)
+{ hostname = game && db.duration in (kid, 5) } => { .hostname = "game" && (.db.duration = "kid" || .db.duration = 5) }
 "#;
 
 #[test]
-fn a_mistyped_computed_field_is_not_taken_for_an_attribute() {
-    for text in [r#"{derived:peers="x"}"#, r#"{genai:models="x"}"#] {
+fn an_unknown_computed_field_is_not_taken_for_an_attribute() {
+    for text in [r#"{derived:partner="x"}"#, r#"{genai:engine="x"}"#] {
         assert_eq!(suggest_query(text), None, "{text}");
     }
 }

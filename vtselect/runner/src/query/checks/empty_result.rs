@@ -7,11 +7,14 @@ use super::long_spans::{MAX_SPAN_DURATION, long_spans_ending_in};
 use super::near_miss::ConditionSyntax;
 use super::result_contents::ResultContents;
 use crate::query::QuerySession;
+use common_base::similar_names::typo_match;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{CaveatReason, QueryError};
 use common_plan::query::text_filter::TextFilter;
 use common_plan::query::traces::{SpanGroupsQuery, SpanSetAggregate, SpanSetScalar, SpanSetStage, SummariesQuery};
-use common_plan::query::{Column, Predicate, QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter, TraceOrder};
+use common_plan::query::{
+    CatalogQuery, Column, Predicate, QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter, TraceOrder,
+};
 use futures::TryStreamExt as _;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -163,8 +166,8 @@ impl QuerySession {
         Ok(None)
     }
 
-    /// Returns the end of a message that says at which other level or under which other name spans have a missing
-    /// attribute, if they do.
+    /// Returns the end of a message that says at which other level or under which other name or spelling spans have a
+    /// missing attribute, if they do.
     async fn suggest_attribute(
         &self,
         range: TimeRange,
@@ -175,10 +178,24 @@ impl QuerySession {
             return Ok(String::new());
         }
         let found = self.find_near_misses(range, &has_any(missing), syntax).await?;
-        let advice = found
-            .first()
-            .map(|variant| format!(", but some have {}", variant.describe(syntax)));
-        Ok(advice.unwrap_or_default())
+        if let Some(variant) = found.first() {
+            return Ok(format!(", but some have {}", variant.describe(syntax)));
+        }
+        let (_, key) = missing.first().and_then(attribute_name).unwrap_or_default();
+        // The message is useful without this advice.
+        let intended = self.intended_key(range, key).await;
+        Ok(intended.map_or_else(String::new, |intended| format!(": did you mean {}?", quote(&intended))))
+    }
+
+    /// Returns the stored attribute key of which `key` is a typo.
+    async fn intended_key(&self, range: TimeRange, key: &str) -> Option<String> {
+        let shape = QueryShape::Catalog(CatalogQuery::AttributeNames);
+        let (QueryResult::AttributeNames(stored), _) = self.probe(range, SpanFilter::All, shape).await.ok()? else {
+            return None;
+        };
+        let keys = stored.iter().map(|(_, stored_key)| &**stored_key);
+        let intended = typo_match(key, keys)?;
+        (intended != key).then(|| intended.to_owned())
     }
 
     async fn check_roots(&self, range: TimeRange, filter: &SpanFilter) -> Result<(), QueryError> {
