@@ -169,7 +169,7 @@ test('copied queries and erasure include the environment', async () => {
     });
   }
   await page.getByRole('button', { name: 'Erase…' }).click();
-  assert.match(await page.locator('dialog .subject').innerText(), /environment":=staging/);
+  assert.equal(await page.getByLabel('In all environments, not only “staging”').isChecked(), false);
 });
 
 test("an alert's link highlights the finding of its suspect, even if it would be hidden behind others", async () => {

@@ -127,6 +127,66 @@ test('a filter erases only the listed data unless it is widened, and nothing tha
   assert.deepEqual(await Promise.all(remaining.map(countSpans)), [0, 2, 2]);
 });
 
+test('the dialog lists the matching values, and narrows to one of them in all fields', async () => {
+  const mail = 'ann@example.com';
+  const prompt = `${'Answer briefly. '.repeat(20)}<b>Write</b> to mary.${mail} today.`;
+  const inEvent = trace(13, 'none').map((span) => ({ ...span, events: [{ name: 'sent', attributes: { to: mail } }] }));
+  await send(server.url, [...trace(10, mail), ...trace(11, `jo${mail}`), ...trace(12, prompt), ...inEvent]);
+  const { page, dialog, press } = await dialogAt(`?q=${encodeURIComponent('*:~"(?i)ann@example"')}&of=requests`);
+  await press('Count');
+  await dialog.getByText('Erase 4 traces').waitFor();
+  await dialog.getByText('The filter matches 3 values').waitFor();
+  const rows = dialog.getByRole('list', { name: 'Matching values' }).getByRole('listitem');
+  assert.deepEqual(await rows.locator('.value').allTextContents(), [
+    mail,
+    mail,
+    `jo${mail}`,
+    `…riefly. Answer briefly. <b>Write</b> to mary.${mail} today.`,
+  ]);
+  await browser.picture(page, 'erase-values');
+  await assertAccessible(page);
+
+  await rows.filter({ hasText: 'event:event_attr:to' }).getByRole('button').click();
+  await dialog.getByText('Narrowing leaves out 2 matching traces').waitFor();
+  // A match that arrives after the count is not erased unseen, and the next count is still narrowed.
+  await send(server.url, trace(14, mail));
+  await dialog.getByLabel('type the number').fill('2');
+  await press('Erase');
+  await dialog.getByText('Erase 3 traces').waitFor();
+  await dialog.getByRole('alert').getByText('the count is now 3').waitFor();
+  await dialog.getByLabel('type the number').fill('3');
+  await press('Erase');
+  await dialog.getByText('Erased 3 traces with 6 spans').waitFor();
+  const remaining = [10, 11, 12, 13, 14].map((number) => countSpans(`trace_id:=${id(number)}`));
+  assert.deepEqual(await Promise.all(remaining), [0, 2, 2, 0, 0]);
+});
+
+test('a widened erasure covers all times, levels, span types and environments, also with a selected area', async () => {
+  const mail = { 'user.email': 'zed@example.com' };
+  const recent = trace(20, 'none').map((span) => ({ ...span, attributes: mail, resource: { 'deployment.environment.name': 'qa' } }));
+  const inResource = trace(21, 'none', 30).map((span) => ({ ...span, resource: mail }));
+  const inChildEvent = trace(22, 'none', 30).map((span) => ({
+    ...span,
+    events: span.kind === 3 ? [{ name: 'sent', attributes: mail }] : [],
+  }));
+  await send(server.url, [...recent, ...inResource, ...inChildEvent]);
+  const select = `${new Date(Date.now() - 1_800_000).toISOString()}..${new Date(Date.now() - 60_000).toISOString()}`;
+  const address = new URLSearchParams({ q: '*:="zed@example.com"', of: 'requests', env: 'qa', select });
+  const { dialog, press } = await dialogAt(`?${address}`);
+  await press('Count');
+  await dialog.getByText('Erase 1 trace with').waitFor();
+  await dialog.getByText(/^Limited to: .*; requests; “qa”/).waitFor();
+  await press('Back');
+  for (const label of ['At all times', 'Among all spans', 'In all environments']) await dialog.getByLabel(label).check();
+  await press('Count');
+  await dialog.getByText('Erase 3 traces with').waitFor();
+  assert.equal(await dialog.getByText('Limited to').count(), 0);
+  await dialog.getByLabel('type the number').fill('3');
+  await press('Erase');
+  await dialog.getByText('Erased 3 traces with 6 spans').waitFor();
+  assert.equal(await countSpans(`trace_id:in(${id(20)},${id(21)},${id(22)})`), 0);
+});
+
 test('the commands for a federation member appear once the local erasure is confirmed', async (context) => {
   const file = join(folder, 'federation.toml');
   await writeFile(file, `[[member]]\nname = "eu"\nurls = ["${server.url}"]\n`);

@@ -19,6 +19,7 @@ pub mod jaeger;
 mod limit_caveat;
 pub mod logsql;
 mod lookback;
+mod matched_values;
 mod mcp;
 pub mod node;
 mod notifier;

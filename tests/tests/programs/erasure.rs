@@ -1,6 +1,7 @@
 //! Erasure in `vtsingle`, through `vtctl` and HTTP: permissions, the confirmation step, and the operations available
 //! afterwards.
 
+use common_plan::query::scalar::format_rfc3339;
 use serde_json::{Value, json};
 use tests::load::now;
 use tests::process::{Client, ProcessOutput, Server, ServerOptions};
@@ -123,6 +124,67 @@ fn erasure_requires_the_exact_count_and_spans_can_be_restored_from_the_saved_fil
 }
 
 #[test]
+fn the_dry_run_lists_the_values_that_matched() {
+    let server = ServerOptions::default().start();
+    let start = now();
+    send(&server, 1, start);
+    send(&server, 2, start);
+    let mail = json!([{"key": "mail", "value": {"stringValue": "joann@example.com"}}]);
+    let span = json!({"traceId": format!("{:032x}", 3), "spanId": "00000000000000aa", "name": "get",
+        "startTimeUnixNano": start.to_string(), "endTimeUnixNano": start.to_string()});
+    let spans = json!({"resource": {"attributes": mail}, "scopeSpans": [{"spans": [span]}]});
+    server.send_otlp_json(&json!({"resourceSpans": [spans]}));
+
+    for filter in [
+        ["--logsql", r#"*:~"ann@""#],
+        ["--traceql", r#"{ .mail =~ ".*ann@.*" }"#],
+    ] {
+        let preview = run_vtctl(&server, &["erase", "attribute", "mail", filter[0], filter[1]]).stdout;
+        for line in [
+            r#"span_attr:mail = "ann@example.com": 2 spans"#,
+            r#"resource_attr:mail = "joann@example.com": 1 span"#,
+            r#"the resource attribute "mail" matches too, and stays"#,
+        ] {
+            assert!(preview.contains(line), "{preview}");
+        }
+    }
+    assert_eq!(
+        server.get_json("/select/logsql/matches?query=*:~%22ann%40%22&limit=1"),
+        json!({"values": [{"field": "span_attr:mail", "value": "ann@example.com", "spans": 2}],
+            "truncated": true, "left_out": ["1 match of another value is not listed"]})
+    );
+}
+
+#[test]
+fn a_filter_erases_only_what_a_search_with_it_finds() {
+    let server = ServerOptions::default().start();
+    send(&server, 1, now());
+    for filter in [
+        "options(global_filter=(kind:=3)) name:=get",
+        "options(time_offset=1d) _time:1h",
+    ] {
+        let rejected = run_vtctl(&server, &["erase", "spans", "--logsql", filter, "--count=2", "--yes"]);
+        assert!(rejected.stderr.contains("write them as conditions"), "{rejected:?}");
+    }
+    // Spans store the kind as a number, so without a translation this would match both.
+    run_vtctl_ok(
+        &server,
+        &["erase", "spans", "--logsql", "!kind:=server", "--count=1", "--yes"],
+    );
+    assert_eq!(span_kinds(&server), "2");
+}
+
+#[test]
+fn a_time_in_a_filter_is_in_the_zone_of_the_server() {
+    let server = ServerOptions::default().env("TZ", "EET-2").start();
+    let start = now();
+    send(&server, 1, start);
+    let local_time = format_rfc3339((start + DAY / 12).cast_signed());
+    let filter = format!("_time:[{0}, {0}]", local_time.trim_end_matches('Z'));
+    run_vtctl_ok(&server, &["erase", "spans", "--logsql", &filter, "--count=2", "--yes"]);
+}
+
+#[test]
 fn a_restored_snapshot_lacks_the_later_erased_spans_unless_the_request_was_revoked() {
     let server = ServerOptions::default().start();
     (1..=3).for_each(|trace| send(&server, trace, now()));
@@ -195,6 +257,8 @@ fn erasure_covers_the_trash_and_respects_the_time_range() {
     }
     run_vtctl_ok(&server, &["settings", "retention=1d", "--yes"]);
     assert_eq!(span_kinds(&server), "23");
+    let preview = run_vtctl(&server, &ERASE_ANN_SPANS).stdout;
+    assert!(preview.contains(r#""ann@example.com": 3 spans"#), "{preview}");
     let seconds = |days: u64| ((start - days * DAY) / 1_000_000_000).to_string();
     let logsql = ["erase", "traces", "--logsql", "\"span_attr:mail\":ann"];
     let range = ["--start", &seconds(15), "--end", &seconds(5), "--count", "1", "--yes"];
@@ -236,6 +300,12 @@ fn erasure_needs_its_own_permission_and_is_limited_to_the_users_tenants() {
         request_erasure(&client_for("eve", "0"), "/select/erase?q=%7B%7D").0,
         400
     );
+    let (status, dry_run) = client_for("eve", "0").post("/select/erase/count", FORM, b"what=traces&query=*:ann");
+    assert!(
+        status == 200 && dry_run.contains("requires the select permission"),
+        "{dry_run}"
+    );
+    assert!(!dry_run.contains("ann@"), "{dry_run}");
     let (status, record) = request_erasure(&client_for("eve", "0"), "/select/erase");
     assert!(status == 200 && record.contains("\"user\":\"eve\""), "{record}");
 }

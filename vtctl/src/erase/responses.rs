@@ -5,6 +5,7 @@ use common_server::api::erasure::{
     AffectedSnapshot, BackupExposure, ErasureCounts, ErasureEstimate, ErasureProgressState, ErasureStatusResponse,
     NodeErasureStatus,
 };
+use common_server::api::matched_values::MatchedValues;
 use std::io::{self, Write};
 
 pub(super) fn pluralize(number: u64, noun: &str) -> String {
@@ -62,11 +63,34 @@ fn write_backups(out: &mut impl Write, exposure: &BackupExposure, count: u64) ->
     Ok(())
 }
 
+/// Fields and values come from spans, so they are escaped: a line break could imitate a command that vtctl prints.
+fn write_matched_values(out: &mut impl Write, matched: &MatchedValues) -> io::Result<()> {
+    if !matched.values.is_empty() {
+        writeln!(
+            out,
+            "The filter matches these values. If any belong to someone else, narrow it:"
+        )?;
+    }
+    for value in &matched.values {
+        let field = value.field.escape_debug();
+        let spans = pluralize(value.spans, "span");
+        match &value.excerpt {
+            None => writeln!(out, "  {field} = {:?}: {spans}", value.value)?,
+            Some(excerpt) => writeln!(out, "  {field} contains {:?}: {spans}, as in {excerpt:?}", value.value)?,
+        }
+    }
+    for reason in &matched.left_out {
+        writeln!(out, "Warning: {reason}.")?;
+    }
+    Ok(())
+}
+
 pub(super) fn write_estimate(out: &mut impl Write, estimate: &ErasureEstimate) -> io::Result<()> {
     if estimate.counts.count == 0 {
         let has_others = estimate.uncovered.archive.is_some() || !estimate.uncovered.members.is_empty();
         let place = if has_others { " in this deployment" } else { "" };
         writeln!(out, "No stored data matches{place}.")?;
+        write_matched_values(out, &estimate.matched)?;
         if estimate.counts.entries > 0 {
             writeln!(
                 out,
@@ -80,6 +104,7 @@ pub(super) fn write_estimate(out: &mut impl Write, estimate: &ErasureEstimate) -
     }
     writeln!(out, "Found {}. Example traces:", format_counts(&estimate.counts))?;
     estimate.examples.iter().try_for_each(|id| writeln!(out, "  {id}"))?;
+    write_matched_values(out, &estimate.matched)?;
     for node in &estimate.away {
         writeln!(
             out,

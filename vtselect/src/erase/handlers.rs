@@ -39,7 +39,8 @@ const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Reports what an erasure request would erase.
 ///
-/// This dry run changes nothing. A filter fails with 502 while a replica, a member or the archive cannot be read.
+/// This dry run changes nothing. It lists the values that matched. A filter fails with 502 while a replica, a member or
+/// the archive cannot be read.
 #[utoipa::path(
     post,
     path = "/select/erase/count",
@@ -60,7 +61,11 @@ pub(super) async fn estimate_erasure(
         stores = api.client.fetch_reports().await?;
         exposure = backup_exposure(None, &stores).await;
     }
-    let selected = api.build_list(&caller, &scope, &params).await?;
+    let matches = api.find_matches(&caller, &scope, &params).await?;
+    let selected = api.build_list(&caller, &scope, &params, &matches).await?;
+    let preview = api
+        .preview_values(&caller, &scope, &matches.list, matches.conditions)
+        .await?;
     let data = SelectedData {
         list: selected.list.clone(),
         reason: &params.reason,
@@ -68,7 +73,8 @@ pub(super) async fn estimate_erasure(
     };
     let mut uncovered = api.find_uncovered(&caller, &scope, &data).await;
     uncovered.search_warnings.clone_from(&selected.warnings);
-    let mut estimate = estimate(&selected, &stores, exposure, uncovered);
+    uncovered.search_warnings.extend(preview.warnings);
+    let mut estimate = estimate(&selected, preview.matched, &stores, exposure, uncovered);
     if !scope.has_own_storage() {
         // No request can be submitted here.
         estimate.counts.entries = 0;
@@ -135,7 +141,8 @@ pub(super) async fn submit_erasure(
         ErasureApiError::bad_request("count must be equal to the count returned by POST /select/erase/count")
     })?;
     let scope = api.open_scope(&caller).await?;
-    let selected = api.build_list(&caller, &scope, &erase_params).await?;
+    let matches = api.find_matches(&caller, &scope, &erase_params).await?;
+    let selected = api.build_list(&caller, &scope, &erase_params, &matches).await?;
     let conflict = |message: String| {
         Err(ErasureApiError::new(
             StatusCode::CONFLICT,

@@ -4,7 +4,9 @@ use super::request::{ErasureCaller, ErasureFilter, ErasureParams};
 use super::scope::ErasureScope;
 use super::stores::unavailable;
 use super::{EraseApi, ErasureApiError};
+use crate::logsql::api::local_zone_offset;
 use crate::logsql::run::{LogsqlEngine, LogsqlRequestContext};
+use crate::matched_values::ValueConditions;
 use crate::tempo;
 use axum::http::StatusCode;
 use common_model::erasure::{ErasureList, ErasureTarget, ListedSpan};
@@ -21,7 +23,8 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 use vtselect_logsql::ast::LogsqlFilter;
 use vtselect_logsql::exec::{ExecError, RowBlock, RowDemand};
-use vtselect_logsql::{ParseContext, parse_query, parse_user_filter};
+use vtselect_logsql::plan::split_filter;
+use vtselect_logsql::{ParseContext, parse_query, parse_user_query};
 use vtselect_runner::query::QuerySession;
 
 /// The LogsQL fields that together identify a span.
@@ -30,6 +33,7 @@ const SPAN_IDENTITY_FIELDS: &str = "trace_id, span_id, kind, start_time_unix_nan
 /// The result of a filter.
 pub(super) struct FilterMatches {
     pub(super) list: Arc<ErasureList>,
+    pub(super) conditions: ValueConditions,
     /// Reasons why the list may be incomplete.
     pub(super) warnings: Vec<String>,
 }
@@ -70,10 +74,11 @@ impl EraseApi {
         let caller = &scope.widen(caller);
         let session = self.begin_session(caller).await?;
         let caveats = session.caveats().clone();
-        let list = match &params.filter {
+        let (list, conditions) = match &params.filter {
             ErasureFilter::Ids(ids) => {
                 session.mark_completed();
-                ErasureList::from_traces(caller.tenant, ids.iter().copied())
+                let list = ErasureList::from_traces(caller.tenant, ids.iter().copied());
+                (list, ValueConditions::default())
             }
             ErasureFilter::TraceQl(text) => self.match_traceql(session, caller, params, text).await?,
             ErasureFilter::LogsQl(text) => self.match_logsql(session, caller, params, text).await?,
@@ -91,6 +96,7 @@ impl EraseApi {
         let warnings = warnings.filter(|caveat| caveat.reason == CaveatReason::NoEffect);
         Ok(FilterMatches {
             list: Arc::new(list),
+            conditions,
             warnings: warnings.map(|caveat| caveat.message).collect(),
         })
     }
@@ -101,18 +107,17 @@ impl EraseApi {
         caller: &ErasureCaller,
         params: &ErasureParams,
         text: &str,
-    ) -> Result<ErasureList, ErasureApiError> {
+    ) -> Result<(ErasureList, ValueConditions), ErasureApiError> {
         let whole_traces = params.target == ErasureTarget::Traces;
         let max_spans = if whole_traces { 0 } else { usize::MAX };
         let values = [SpanField::Kind, SpanField::StatusCode].map(|field| SpanExpr::Column(Column::Field(field)));
         // Request one more than the limit, to detect that it is exceeded.
         let query = SummariesQuery::new(self.max_entries + 1, TraceOrder::Newest, max_spans, values.into());
-        let found = tempo::find_traces(session, (caller.tenant, params.range), text, query).await?;
+        let (plan, found) = tempo::find_traces(session, (caller.tenant, params.range), text, query).await?;
         if whole_traces {
-            return Ok(ErasureList::from_traces(
-                caller.tenant,
-                found.iter().map(|trace| trace.trace_id),
-            ));
+            let list = ErasureList::from_traces(caller.tenant, found.iter().map(|trace| trace.trace_id));
+            // A span outside the time range can contribute to the match of its trace.
+            return Ok((list, ValueConditions::from_plan(&plan, TimeRange::ALL)?));
         }
         let mut list = ErasureList::new(caller.tenant, params.target.clone());
         for trace in &found {
@@ -122,7 +127,7 @@ impl EraseApi {
                 list.add(trace.trace_id, to_listed_span(span));
             }
         }
-        Ok(list)
+        Ok((list, ValueConditions::from_plan(&plan, params.range)?))
     }
 
     async fn match_logsql(
@@ -131,18 +136,19 @@ impl EraseApi {
         caller: &ErasureCaller,
         params: &ErasureParams,
         text: &str,
-    ) -> Result<ErasureList, ErasureApiError> {
+    ) -> Result<(ErasureList, ValueConditions), ErasureApiError> {
         let now = UnixNanos::now().0.cast_signed();
-        let context = ParseContext::at(now);
-        let parse_message = |error| format!("query: {error}");
-        let filter =
-            parse_user_filter(text, &context).map_err(|error| ErasureApiError::bad_request(parse_message(error)))?;
+        let zone_offset = local_zone_offset();
+        let context = ParseContext { now, zone_offset };
+        let filter = parse_erasure_filter(text, &context)
+            .map_err(|error| ErasureApiError::bad_request(format!("query: {error}")))?;
         let query = parse_query(
             &format!("{} | fields {SPAN_IDENTITY_FIELDS}", time_filter_text(params.range)),
             &context,
         );
-        let mut query = query.map_err(|error| ErasureApiError::internal(parse_message(error)))?;
+        let mut query = query.map_err(|error| ErasureApiError::internal(format!("query: {error}")))?;
         query.filter = LogsqlFilter::and(vec![query.filter, filter]);
+        let conditions = ValueConditions::from_logsql(&split_filter(&query.filter))?;
 
         let _guard = session.cancel_guard();
         let request = LogsqlRequestContext {
@@ -171,8 +177,25 @@ impl EraseApi {
                 engine.mark_completed();
                 Ok(list)
             });
-        found.await?.map_err(to_api_error)
+        Ok((found.await?.map_err(to_api_error)?, conditions))
     }
+}
+
+/// Gives a filter the meaning that it has in a search, or rejects it. The user has checked it with a search.
+fn parse_erasure_filter(text: &str, context: &ParseContext) -> Result<LogsqlFilter, String> {
+    let mut query = parse_user_query(text, context).map_err(|error| error.to_string())?;
+    if !query.pipes.is_empty() {
+        return Err("expected a filter without pipes".to_owned());
+    }
+    let mut has_selecting_options = false;
+    query.for_each_query(&mut |query| {
+        has_selecting_options |= query.options.global_filter.is_some() || query.options.time_offset.is_some();
+    });
+    if has_selecting_options {
+        return Err("an erasure supports neither global_filter nor time_offset: write them as conditions".to_owned());
+    }
+    query.adapt_to_spans().map_err(|error| error.to_string())?;
+    Ok(query.filter)
 }
 
 fn to_listed_span(span: &MatchedSpan) -> ListedSpan {

@@ -1,6 +1,7 @@
 //! HTTP API for erasure. A filter is evaluated once and turned into a list of trace and span identities (`matching`,
 //! `selection`). The storage nodes receive that list and an erasure request (`stores`). Counting stores nothing: the
-//! request finds the spans again, and is submitted only if their number is unchanged.
+//! request finds the spans again, and is submitted only if their number is unchanged. The count also lists the values
+//! that matched (`values`).
 //!
 //! The filter reads the archive and the federation's members too (`scope`, `deployment`), but only this deployment's
 //! storage is modified. The response has the commands for the others (`uncovered`, `commands`).
@@ -18,6 +19,7 @@ mod scope;
 mod selection;
 mod stores;
 mod uncovered;
+mod values;
 
 pub use stores::ErasureClient;
 

@@ -157,9 +157,9 @@ impl ErasureCaller {
         }
     }
 
-    pub(super) fn may_erase_in(&self, tenant: TenantId) -> bool {
+    pub(super) fn may(&self, permission: Permission, tenant: TenantId) -> bool {
         let principal = self.principal.as_ref();
-        principal.is_none_or(|user| user.has_permission_in(Permission::Erase, tenant))
+        principal.is_none_or(|user| user.has_permission_in(permission, tenant))
     }
 
     /// Partial results are not allowed, because erasure cannot be guaranteed for data that could not be read.

@@ -11,6 +11,7 @@ use common_server::api::erasure::{
     AffectedBackup, AffectedSnapshot, BackupExposure, ErasureCounts, ErasureEstimate, ErasureProgressState,
     ErasureStatusResponse, NodeErasureStatus, UncoveredCopies,
 };
+use common_server::api::matched_values::MatchedValues;
 use std::collections::BTreeSet;
 
 /// Number of example trace ids in a count response.
@@ -78,6 +79,7 @@ pub(super) async fn backup_exposure(erasure: Option<&ErasureRecord>, stores: &Cl
 
 pub(super) fn estimate(
     selected: &FilterSelection,
+    matched: MatchedValues,
     stores: &ClusterErasureView,
     exposure: BackupExposure,
     uncovered: UncoveredCopies,
@@ -94,6 +96,7 @@ pub(super) fn estimate(
     ErasureEstimate {
         counts: erasure_counts(selection.list.target(), counts, &selection.days),
         examples: traces.iter().take(MAX_EXAMPLES).map(ToString::to_string).collect(),
+        matched,
         list: selected.stored_sha256.clone(),
         away: down_nodes.map(|node| node.name.clone()).collect(),
         snapshots: snapshots_until(stores, |_| u64::MAX),

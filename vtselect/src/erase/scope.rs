@@ -8,6 +8,7 @@ use super::{EraseApi, ErasureApiError};
 use common_model::ids::TenantId;
 use common_model::time::TimeRange;
 use common_plan::contract::SpanSource;
+use common_server::access::Permission;
 use common_server::tenancy::MemberSelection;
 use futures::future::try_join_all;
 use std::collections::BTreeMap;
@@ -137,7 +138,7 @@ fn member_tenants(federation: &Federation, member: &Member, caller: &ErasureCall
     let mut tenants = BTreeMap::new();
     for requested in requested_tenants(federation, caller.tenant) {
         if let Some(tenant) = member.map_tenant(requested) {
-            *tenants.entry(tenant).or_default() |= caller.may_erase_in(requested);
+            *tenants.entry(tenant).or_default() |= caller.may(Permission::Erase, requested);
         }
     }
     if member.is_local() {

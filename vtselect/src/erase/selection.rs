@@ -1,6 +1,7 @@
 //! Determines which stored spans an erasure list affects. The traces are read and checked in the same way as on the
 //! storage nodes, so the counts reflect what will be erased, regardless of the query language that found it.
 
+use super::matching::FilterMatches;
 use super::request::{ErasureCaller, ErasureParams};
 use super::scope::ErasureScope;
 use super::stores::unavailable;
@@ -17,7 +18,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Number of traces held in memory at a time.
-const TRACES_PER_BATCH: usize = 512;
+pub(super) const TRACES_PER_BATCH: usize = 512;
 
 /// Whether to collect the affected spans or only count them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -72,8 +73,8 @@ impl EraseApi {
         caller: &ErasureCaller,
         scope: &ErasureScope,
         params: &ErasureParams,
+        matches: &FilterMatches,
     ) -> Result<FilterSelection, ErasureApiError> {
-        let matches = self.find_matches(caller, scope, params).await?;
         let stored_matches = if scope.has_own_storage() {
             matches.list.clone()
         } else {
@@ -84,7 +85,7 @@ impl EraseApi {
             .select(caller, stored_matches, SelectionMode::CountOnly, hash)
             .await?;
 
-        let mut warnings = matches.warnings;
+        let mut warnings = matches.warnings.clone();
         warnings.extend(cut_off_warning(&params.short_ids, &stored.list));
 
         let mut list = stored.list.clone();
@@ -93,7 +94,7 @@ impl EraseApi {
         } else if scope.has_others() {
             // Includes this deployment, and omits the matching spans that do not have the attribute.
             let everywhere = scope.widen(caller);
-            let selected = self.select(&everywhere, matches.list, SelectionMode::CountOnly, |_| Ok(()));
+            let selected = self.select(&everywhere, matches.list.clone(), SelectionMode::CountOnly, |_| Ok(()));
             list = selected.await?.0.list;
             if let Some(failure) = scope.first_failure() {
                 return Err(unavailable(format!("nothing was erased: {failure}")));

@@ -33,14 +33,14 @@ pub(crate) fn compile_span_filter(text: &str) -> Result<SpanFilter, QueryApiErro
     }
 }
 
-/// Returns the traces that match the TraceQL query `text`. `options` sets the limit and what to return for each trace.
-/// Its stages are replaced by those of the query.
+/// Returns the plan of the TraceQL query `text`, and the traces that match it. `options` sets the limit and what to
+/// return for each trace. Its stages are replaced by those of the query.
 pub(crate) async fn find_traces(
     session: QuerySession,
     (tenant, range): (TenantId, TimeRange),
     text: &str,
     options: SummariesQuery,
-) -> Result<Vec<TraceSummary>, QueryApiError<PlainTextFormat>> {
+) -> Result<(QueryPlan, Vec<TraceSummary>), QueryApiError<PlainTextFormat>> {
     let session = Arc::new(session);
     let tempo_session = TempoSession::new(session.clone());
     let search = async {
@@ -49,11 +49,11 @@ pub(crate) async fn find_traces(
         if traces.is_empty() {
             tempo_session.explain_result(&plan, ResultContents::Empty).await;
         }
-        Ok::<_, TempoApiError>(traces)
+        Ok::<_, TempoApiError>((plan, traces))
     };
-    let traces = search.await.map_err(TempoApiError::into_format)?;
+    let found = search.await.map_err(TempoApiError::into_format)?;
     session.mark_completed();
-    Ok(traces)
+    Ok(found)
 }
 
 /// Like `find_traces`, for a query that is already parsed. Neither explains an empty result nor completes the session,

@@ -1,17 +1,21 @@
-// The erasure dialog has three steps: count the matches, confirm by typing the count, and follow the progress per node.
+// The erasure dialog has three steps: count the matches, review their values and confirm by typing the count,
+// and follow the progress per node.
 
 import { clearRecent } from '../frame/recent.js';
 import { ApiError } from '../shared/api.js';
 import { setChildren, make, loadStyle } from '../shared/dom.js';
+import { allOf } from '../shared/logsql.js';
 import { button, toSentence } from '../shared/notice.js';
 import { eraseRequest } from './api.js';
-import { progressSummary, confirmationSummary, leftoverWarnings } from './summary.js';
+import { progressSummary, choiceSummary, confirmationSummary, leftoverWarnings } from './summary.js';
 import { formFields, labeledField, readForm } from './form.js';
+import { matchedValues, valueFilter } from './values.js';
 
 /** @typedef {import('./types.js').ErasureEstimate} ErasureEstimate */
 /** @typedef {import('./types.js').Erasure} Erasure */
 /** @typedef {import('./types.js').EraseTarget} EraseTarget */
 /** @typedef {import('./types.js').EraseParams} EraseParams */
+/** @typedef {import('./types.js').EraseChoice} EraseChoice */
 
 const POLL_MS = 500;
 
@@ -29,12 +33,14 @@ class EraseDialog {
   #token = make('input', { type: 'password', autocomplete: 'off', required: true });
   #element;
   #paramsForm;
+  #isFilter;
   #isBusy = false;
   #hasSubmitted = false;
 
   /** @param {EraseTarget} subject @param {boolean} needsToken */
   constructor(subject, needsToken) {
-    const title = 'trace' in subject ? 'Erase this trace' : 'Erase by this filter';
+    this.#isFilter = 'filter' in subject;
+    const title = this.#isFilter ? 'Erase by this filter' : 'Erase this trace';
     this.#paramsForm = this.#form(
       () => this.#count(readForm(subject, this.#paramsForm)),
       ...formFields(subject),
@@ -58,15 +64,29 @@ class EraseDialog {
     this.#paramsForm.querySelector('input')?.focus();
   }
 
-  /** @param {EraseParams} params */
-  async #count(params) {
+  /** @param {EraseChoice} choice */
+  async #count(choice) {
     /** @type {ErasureEstimate} */
-    const estimate = await (await this.#post('/count', params)).json();
+    const estimate = await (await this.#post('/count', choice.params)).json();
     if (estimate.count === 0 && !estimate.entries) {
       const hasOthers = estimate.archive || estimate.uncovered_members;
       const text = hasOthers ? 'Nothing matches in this deployment.' : 'Nothing matches, so there is nothing to erase.';
       return setChildren(this.#error, text, ...leftoverWarnings(estimate, true));
     }
+    this.#showConfirmation(choice, estimate);
+  }
+
+  /** Builds a new form for each count, so that a confirmation never outlives it. @param {EraseChoice} choice @param {ErasureEstimate} estimate */
+  #showConfirmation(choice, estimate) {
+    const { params, narrowed } = choice;
+    const countAgain = (/** @type {EraseChoice} */ next) => void this.#runExclusive(() => this.#count(next));
+    const narrow = (/** @type {import('./types.js').MatchedValue} */ value) =>
+      countAgain({
+        ...choice,
+        // The value is added to the filter, so that narrowing never selects more.
+        params: { ...params, query: allOf(valueFilter(value), params['query']) },
+        narrowed: narrowed ?? { from: choice, count: estimate.count },
+      });
     const eraseSubmit = make('button', { class: 'button failed', disabled: true }, 'Erase');
     const confirmation = make('input', {
       autocomplete: 'off',
@@ -74,11 +94,12 @@ class EraseDialog {
       oninput: () => (eraseSubmit.disabled = confirmation.value.replace(/[\s,.]/g, '') !== String(estimate.count)),
     });
     const form = this.#form(
-      () => this.#submit({ ...params, count: String(estimate.count), list: estimate.list }),
+      () => this.#submit(choice, estimate),
       ...confirmationSummary(estimate, params['key']),
+      ...(this.#isFilter ? [...choiceSummary(choice, estimate), ...matchedValues(estimate.matched, narrow)] : []),
       labeledField(`To confirm, type the number of ${estimate.what === 'traces' ? 'traces' : 'spans'}`, confirmation),
       this.#buttons(
-        button('Back', () => this.showForm()),
+        button('Back', () => (narrowed ? countAgain(narrowed.from) : this.showForm())),
         button('Export the spans first', () => void this.#runExclusive(() => this.#exportSpans(params))),
         eraseSubmit,
       ),
@@ -94,8 +115,9 @@ class EraseDialog {
     setTimeout(() => URL.revokeObjectURL(href), 10_000);
   }
 
-  /** @param {EraseParams} params */
-  async #submit(params) {
+  /** The server erases nothing unless it finds exactly the counted list again. @param {EraseChoice} choice @param {ErasureEstimate} estimate */
+  async #submit(choice, estimate) {
+    const params = { ...choice.params, count: String(estimate.count), list: estimate.list };
     // From here on the server may execute the request, even if the response is lost.
     this.#hasSubmitted = true;
     try {
@@ -107,7 +129,9 @@ class EraseDialog {
         });
       }
       this.#hasSubmitted = false;
-      if (error.status === 409) this.showForm();
+      // The first step does not know the value, so counting from there would include the others again.
+      if (error.status === 409 && choice.narrowed) await this.#count(choice);
+      else if (error.status === 409) this.showForm();
       throw error;
     }
   }

@@ -6,6 +6,7 @@ import { formatRange, rangeParams } from '../shared/time.js';
 
 /** @typedef {import('./types.js').EraseTarget} EraseTarget */
 /** @typedef {import('./types.js').EraseParams} EraseParams */
+/** @typedef {import('./types.js').EraseChoice} EraseChoice */
 
 const LEVELS = ['span', 'resource', 'scope', 'event', 'link'];
 
@@ -19,10 +20,11 @@ const checkField = (type, name, value, text) =>
 /** @param {EraseTarget} subject */
 export function formFields(subject) {
   const isTrace = 'trace' in subject;
+  const limits = isTrace ? [] : subject.limits;
   return [
     make('p', { class: 'mono subject' }, isTrace ? subject.trace : subject.filter),
     !isTrace && checkField('checkbox', 'always', 'yes', `At all times, not only ${formatRange(subject.range)}`),
-    !isTrace && subject.among && checkField('checkbox', 'anywhere', 'yes', `Among all spans, not only ${subject.among.name.toLowerCase()}`),
+    ...limits.map(({ name, lifted }, index) => checkField('checkbox', `lift-${index}`, 'yes', `${lifted}, not only ${name}`)),
     make(
       'div',
       { role: 'radiogroup', 'aria-label': 'What to erase' },
@@ -44,10 +46,10 @@ export function formFields(subject) {
 }
 
 /**
- * Reads the current form values as request parameters.
+ * Reads the current form values.
  * @param {EraseTarget} subject
  * @param {HTMLFormElement} form
- * @returns {EraseParams}
+ * @returns {EraseChoice}
  */
 export function readForm(subject, form) {
   const data = new FormData(form);
@@ -55,8 +57,13 @@ export function readForm(subject, form) {
   const what = text('what');
   /** @type {EraseParams} */
   const params = { what, reason: text('reason'), ...(what === 'attribute' && { key: text('key'), level: text('level') }) };
-  if ('trace' in subject)
-    return { ...params, ...(what === 'traces' ? { trace_id: subject.trace } : { query: fieldEquals('trace_id', subject.trace) }) };
-  const query = allOf(subject.filter, !data.has('anywhere') && subject.among?.filter);
-  return { ...params, query, ...(!data.has('always') && rangeParams(subject.range)) };
+  if ('trace' in subject) {
+    if (what === 'traces') return { params: { ...params, trace_id: subject.trace }, limits: [] };
+    return { params: { ...params, query: fieldEquals('trace_id', subject.trace) }, limits: [] };
+  }
+  const limits = subject.limits.filter((_, index) => !data.has(`lift-${index}`));
+  const query = allOf(subject.filter, ...limits.map(({ filter }) => filter));
+  const names = limits.map(({ name }) => name);
+  if (data.has('always')) return { params: { ...params, query }, limits: names };
+  return { params: { ...params, query, ...rangeParams(subject.range) }, limits: [formatRange(subject.range), ...names] };
 }

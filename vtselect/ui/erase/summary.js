@@ -7,6 +7,7 @@ import { toSentence } from '../shared/notice.js';
 
 /** @typedef {import('./types.js').ErasureEstimate} ErasureEstimate */
 /** @typedef {import('./types.js').Erasure} Erasure */
+/** @typedef {import('./types.js').EraseChoice} EraseChoice */
 
 /** `2 traces with 7 spans`. @param {ErasureEstimate | Erasure} counts @param {string | null | undefined} key */
 export function describeAmount(counts, key) {
@@ -40,6 +41,25 @@ export function confirmationSummary(counts, key) {
       ),
     // A member may have the only span through which the filter finds a trace, so the local erasure comes first.
     ...leftoverWarnings(counts, false),
+  ];
+}
+
+/**
+ * Shows the exact filter of the request, and what it leaves of the user's own filter.
+ * @param {EraseChoice} choice
+ * @param {ErasureEstimate} counts
+ */
+export function choiceSummary({ params, limits, narrowed }, counts) {
+  const remaining = narrowed ? narrowed.count - counts.count : 0;
+  return [
+    make('p', { class: 'mono subject' }, params['query']),
+    limits.length > 0 && make('p', { class: 'warning' }, `Limited to: ${limits.join('; ')}. Other matches are not erased.`),
+    remaining > 0 &&
+      make(
+        'p',
+        { class: 'warning' },
+        `Narrowing leaves out ${describeMatches(remaining, counts.what)}. Count again afterwards to review the rest.`,
+      ),
   ];
 }
 

@@ -6,10 +6,41 @@ export type EraseTarget =
   | {
       /** LogsQL */
       filter: string;
-      /** Name and filter of the span type, if the page counts only some spans */
-      among: { name: string; filter: string } | null;
+      /** What the page adds to the filter, besides the time range */
+      limits: EraseLimit[];
       range: TimeRange;
     };
+
+/** A restriction that the user may lift. Its checkbox reads "`lifted`, not only `name`". */
+export interface EraseLimit {
+  name: string;
+  lifted: string;
+  /** LogsQL */
+  filter: string;
+}
+
+/** What the user has chosen to erase. The count, the confirmation and the request all use the same one. */
+export interface EraseChoice {
+  params: EraseParams;
+  /** Names of the restrictions that apply, including the time range */
+  limits: string[];
+  /** Set if the user has narrowed an earlier choice to one value */
+  narrowed?: { from: EraseChoice; count: number };
+}
+
+export interface MatchedValue {
+  field: string;
+  value: string;
+  spans: number;
+  /** The text around `value`, if that is only a part of a long text */
+  excerpt?: string;
+}
+
+export interface MatchedValues {
+  values: MatchedValue[];
+  truncated: boolean;
+  left_out?: string[];
+}
 
 /** Parameters of a count request. The erasure request repeats them. */
 export type EraseParams = Record<string, string>;
@@ -51,6 +82,7 @@ interface ErasureCounts {
 
 export interface ErasureEstimate extends ErasureCounts {
   examples: string[];
+  matched: MatchedValues;
   /** Hash of the matches */
   list: string;
   away: string[];

@@ -112,12 +112,12 @@ export async function selectionFilter(query, select = query.select) {
   if (!select) return '';
   if (select.kind === 'failed') return FAILED_FILTER;
   if (select.kind === 'slowest') return `duration:>=${await slowThreshold(query)}`;
-  return allOf(
-    `_time:[${toIso(select.from)}, ${toIso(select.to)})`,
-    select.least > 0 && `duration:>=${Math.round(select.least)}`,
-    select.most < Infinity && `duration:<${Math.round(select.most)}`,
-  );
+  return allOf(`_time:[${toIso(select.from)}, ${toIso(select.to)})`, durationFilter(select));
 }
+
+/** The durations of a selected area as LogsQL. @param {{ least: number, most: number }} area */
+export const durationFilter = ({ least, most }) =>
+  allOf(least > 0 && `duration:>=${Math.round(least)}`, most < Infinity && `duration:<${Math.round(most)}`);
 
 /** The filter for lists: the query, the selection, and the value chosen in the Differences tab. @param {ExploreQuery} query */
 export async function listFilter(query) {

@@ -1,5 +1,6 @@
 //! Responses of the erasure API under `/select/erase`.
 
+use super::matched_values::MatchedValues;
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Display};
 use utoipa::ToSchema;
@@ -120,6 +121,9 @@ pub struct ErasureEstimate {
     pub counts: ErasureCounts,
     /// Up to ten ids of affected traces.
     pub examples: Vec<String>,
+    /// The values that made the filter match, in this deployment and in the others. Requires the `select` permission.
+    #[serde(default)]
+    pub matched: MatchedValues,
     /// SHA-256 of the ids of all affected traces or spans.
     pub list: String,
     /// Names of the storage nodes that are down. They erase the data when they return.

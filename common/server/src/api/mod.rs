@@ -9,6 +9,7 @@ pub mod backups;
 pub mod cluster_status;
 pub mod erasure;
 pub mod federation;
+pub mod matched_values;
 pub mod membership;
 pub mod queries;
 pub mod retention_rules;

@@ -54,6 +54,7 @@ const ROUTES_COVERED_ELSEWHERE: &[(&str, &[&str])] = &[
             "/select/logsql/errors",
             "/select/logsql/findings",
             "/select/logsql/marks",
+            "/select/logsql/matches",
             "/select/logsql/time_goes",
             "/select/logsql/trace_differences",
             "/select/logsql/traces",

@@ -538,7 +538,7 @@ fn json_to_field_value(value: &Value) -> Option<String> {
 }
 
 /// Returns the offset of the server's time zone east of UTC, in nanoseconds.
-fn local_zone_offset() -> i64 {
+pub(crate) fn local_zone_offset() -> i64 {
     i64::from(jiff::Zoned::now().offset().seconds()) * 1_000_000_000
 }
 

@@ -15,6 +15,7 @@ mod facets;
 mod findings;
 mod findings_json;
 mod hits;
+mod matches;
 mod multipart;
 mod ndjson;
 mod openapi;
@@ -30,6 +31,7 @@ mod values;
 mod verdict;
 mod window;
 
+pub(crate) use arguments::local_zone_offset;
 pub(crate) use openapi::analysis_openapi;
 
 use axum::Router;
@@ -75,6 +77,7 @@ impl LogsqlApi {
             .route("/tail", both!(tail::tail))
             .route("/calls", both!(calls::get_service_graph))
             .route("/differences", both!(differences::compare_span_sets))
+            .route("/matches", both!(matches::list_matched_values))
             .route("/findings", both!(findings::list_anomalies))
             .route("/marks", both!(findings::list_chart_annotations))
             .route("/errors", both!(findings::list_error_groups))

@@ -1,6 +1,6 @@
 //! The OpenAPI description of vt's own analysis endpoints. The endpoints that VictoriaLogs defines are not described.
 
-use super::{calls, differences, findings, traces, verdict};
+use super::{calls, differences, findings, matches, traces, verdict};
 use utoipa::openapi::path::{Operation, Parameter, ParameterIn};
 use utoipa::openapi::request_body::RequestBodyBuilder;
 use utoipa::openapi::{Content, ObjectBuilder, RefOr, Required};
@@ -16,6 +16,7 @@ use utoipa::{Modify, OpenApi};
         findings::list_chart_annotations,
         findings::get_time_breakdown,
         findings::compare_trace_sets,
+        matches::list_matched_values,
         traces::list_traces,
         verdict::compare_versions,
     ),

@@ -3,6 +3,7 @@
 
 mod catalog;
 mod engine;
+mod matches;
 mod report;
 mod shape;
 mod streams;
