@@ -40,9 +40,9 @@ test('in an empty time range, every view links to the latest spans', async () =>
   }
 });
 
-test('a bare word suggests the fields that contain it', async () => {
+test('a bare word is offered as a search in all fields', async () => {
   const page = await browser.page('?q=checkout', { mayFail: true });
-  await page.getByRole('button', { name: 'service contains checkout' }).click();
+  await page.getByRole('button', { name: /text contains checkout|^Search for \*:/ }).click();
   await page.locator('.traces tbody tr').first().waitFor();
   await page.goto(new URL('/ui/?q=error', page.url()).href);
   await page.getByRole('button', { name: 'derived outcome = failed' }).click();

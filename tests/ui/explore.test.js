@@ -62,7 +62,9 @@ test('a filter can be typed, negated, disabled and removed', async () => {
   await page.getByRole('combobox', { name: /Filter/ }).waitFor();
   await page.keyboard.press('/');
   await page.keyboard.type('checkou');
-  // The option may already be listed for the first letters, but is selected only for the full text.
+  await page.getByRole('option', { name: /^text contains checkou\b/ }).waitFor();
+  await page.keyboard.press('ArrowDown');
+  await page.keyboard.press('ArrowDown');
   await page.getByRole('option', { name: /service = checkout/, selected: true }).waitFor();
   await page.keyboard.press('Enter');
   await page.getByRole('button', { name: 'service = checkout', exact: true }).waitFor();
@@ -451,7 +453,7 @@ test('the filter input accepts the field names of other tools', async () => {
   const field = page.getByRole('combobox', { name: /^Filter by/ });
   for (const [typed, query] of [
     ['operationName:=PlaceOrder', 'name:=PlaceOrder'],
-    ['host.unknown = a', 'name:=PlaceOrder "resource_attr:host.unknown":=a'],
+    ['resource.host.unknown = a', 'name:=PlaceOrder "resource_attr:host.unknown":=a'],
   ]) {
     await field.fill(typed ?? '');
     await field.press('Enter');

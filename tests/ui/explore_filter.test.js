@@ -2,11 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { anyOfTerm, joinTerms, parseFilter, parseTerm, formatCondition } from '../../vtselect/ui/filter/parse.js';
+import { joinTerms, parseFilter, parseTerm, formatCondition } from '../../vtselect/ui/filter/parse.js';
+import { acrossTrace, withSimilarKeys } from '../../vtselect/ui/filter/alternatives.js';
 import { describeTerm } from '../../vtselect/ui/filter/describe.js';
-import { matchComparison, buildCondition, findField, parseLabeledTerm } from '../../vtselect/ui/filter/input.js';
-import { anyContainsWord, containsWord } from '../../vtselect/ui/filter/word.js';
-import { splitTags, tagConditions } from '../../vtselect/ui/filter/tags.js';
+import { keyOf } from '../../vtselect/ui/filter/keys.js';
+import { readTyped } from '../../vtselect/ui/filter/typed.js';
+import { anyFieldContains } from '../../vtselect/ui/filter/word.js';
 
 /** @param {string} query */
 const conditions = (query) => parseFilter(query).parts.map((term) => term.condition);
@@ -67,79 +68,128 @@ test('pipes are kept, also with a | in a string', () => {
   assert.equal(joinTerms([parseTerm('a:=1 or b:=2'), parseTerm('c:=3')]), '(a:=1 or b:=2) c:=3');
 });
 
-const KNOWN = [
-  'name',
-  'duration',
-  'status_code',
-  'resource_attr:env',
-  'span_attr:http.response.status_code',
-  'span_attr:http.route',
-  'span_attr:http.status_code',
-];
+const KNOWN = ['resource_attr:env', 'span_attr:customer.id', 'span_attr:db', 'span_attr:query', 'event:event_attr:user'];
+
+/** @param {string} typed @param {string[]} [known] */
+const read = (typed, known = KNOWN) => joinTerms(readTyped(typed, known));
+
+/** The filter on a key at every level. @param {string} key @param {string} filter @param {string[]} others */
+function atEveryLevel(key, filter, ...others) {
+  const levels = ['span_attr', 'resource_attr', 'scope_attr', 'event:event_attr', 'link:link_attr'];
+  return `(${[...levels.map((level) => `"${level}:${key}":${filter}`), ...others].join(' or ')})`;
+}
 
 test('typed comparisons become the intended LogsQL', () => {
-  for (const [typed, query] of [
+  for (const [typed = '', query] of [
     ['service = shop', '"resource_attr:service.name":=shop'],
-    ['env=test', '"resource_attr:env":=test'],
+    ['env=test', atEveryLevel('env', '=test')],
+    ['user!=a', `!${atEveryLevel('user', '=a')}`],
+    ['user = ""', `!${atEveryLevel('user', '*')}`],
+    ['user:=a', atEveryLevel('user', '=a')],
+    ['span_attr:user = a', '"span_attr:user":=a'],
     ['duration > 500', 'duration:>500ms'],
     ['> 1.5 s', 'duration:>1.5s'],
     ['took <= 2s', 'duration:<=2s'],
     ['status = failed', '"derived:outcome":=failed'],
     ['status = error', 'status_code:=error'],
-    ['status >= 500', '"span_attr:http.response.status_code":>=500'],
+    ['!status:=error', '!status_code:=error'],
+    ['status >= 500', '("span_attr:http.response.status_code":>=500 or "span_attr:http.status_code":>=500)'],
     ['status = 2', 'status_code:="2"'],
     ['name = GET /a.b*', 'name:~"^GET /a\\\\.b.*$"'],
     ['name != "GET*"', '!name:="GET*"'],
-  ]) {
-    const [, name = '', sign = '', value = ''] = matchComparison(typed ?? '') ?? [];
-    assert.equal(formatCondition(buildCondition(findField(name, KNOWN) ?? '', sign, value, KNOWN)), query, typed);
-  }
-});
-
-test('LogsQL may use the display names of fields', () => {
-  for (const [typed = '', query] of [
-    ['service:shop', '"resource_attr:service.name":"shop"'],
-    ['!status:=error', '!status_code:=error'],
-    ['http.route:=/a', '"span_attr:http.route":="/a"'],
-    ['parent_span_id:*', 'parent_span_id:*'],
-    ['"span_attr:other.one":=1', '"span_attr:other.one":=1'],
-    ['kind:in(2, 5)', 'kind:in(2, 5)'],
+    ['error=false', '!"derived:outcome":=failed'],
+    ['event="retry <N>"', '"event:event_name":pattern_match_full("retry <N>")'],
+    ['error=true span.kind=client and took > 5ms', '"derived:outcome":=failed kind:=client duration:>5ms'],
+    ['query = SELECT a WHERE b=1', atEveryLevel('query', '="SELECT a WHERE b=1"')],
+    ['query=/a?b=1&c=2', atEveryLevel('query', '="/a?b=1&c=2"')],
   ])
-    assert.equal(parseLabeledTerm(typed, KNOWN).text, query, typed);
+    assert.equal(read(typed), query, typed);
 });
 
-test('a word search over several fields is one chip, whatever characters it has', () => {
-  for (const word of ['timeout', 'a or b', 'say "x" or "y"', 'c:\\temp (1) | *', '库存 #1']) {
-    const text = anyContainsWord(['name', 'span_attr:a or b'], word);
-    assert.deepEqual(parseFilter(`${text} !${text} ${containsWord('name', word)}`).parts.map(describeTerm), [
-      `text contains ${word}`,
-      `text does not contain ${word}`,
-      `name contains ${word}`,
-    ]);
-  }
-  for (const other of ['(name:~"(?i)a" or kind:~"(?i)b")', '(name:~"(?i)a" kind:~"(?i)a")', '(name:~"(?i)a.*" or kind:~"(?i)a.*")'])
-    assert.deepEqual(parseFilter(other).parts.map(describeTerm), [other]);
+test('a comparison may be written as people paste it', () => {
+  const values = ['=c-7', ' == c-7', "='c-7'", '="c-7"', '=“c-7”', ' = ‘c-7’', '=c-7 ', '=c-7\n', ': c-7', ': "c-7",', ' === `c-7`'];
+  for (const rest of values) assert.equal(read(`customer.id${rest}`), atEveryLevel('customer.id', '="c-7"'), rest);
 });
 
-test('only a text that consists of tags is split', () => {
-  assert.deepEqual(splitTags('a=1 b.c="x y=2" and d > 5ms'), ['a=1', 'b.c="x y=2"', 'd > 5ms']);
-  for (const text of ['query = SELECT a WHERE b=1', 'url=/a?b=1&c=2', 'name = GET /a?b=1', 'duration > 1.5 s', 'word'])
-    assert.deepEqual(splitTags(text), [text]);
+test('a key means the same at whatever level it was seen', () => {
+  for (const field of ['span_attr:user', 'resource_attr:user', 'link:link_attr:user'])
+    assert.equal(read('user=a', [field]), atEveryLevel('user', '=a'), field);
 });
 
-test('a tag matches its key at every level, and is one chip', () => {
-  const known = ['span_attr:user', 'event:event_attr:user', 'event:event_attr:error'];
-  for (const [typed = '', query, label] of [
-    ['user=a', '("span_attr:user":=a or "event:event_attr:user":=a)', 'user = a'],
-    ['user!=a', '!("span_attr:user":=a or "event:event_attr:user":=a)', 'user ≠ a'],
-    ['error=true', '"derived:outcome":=failed', 'derived outcome = failed'],
-    ['error=false', '!"derived:outcome":=failed', 'derived outcome ≠ failed'],
-    ['error=timeout', '"event:event_attr:error":=timeout', 'event error = timeout'],
-    ['span.kind=client', 'kind:=client', 'kind = client'],
-    ['event="retry <N>"', '"event:event_name":pattern_match_full("retry <N>")', 'event name = retry <N>'],
+test('a key that no span has yet, and a sentence that begins with a key, match as a condition or as text', () => {
+  for (const [typed = '', key = '', filter = ''] of [
+    ['order.id=7', 'order.id', '="7"'],
+    ['user=ann has no cart', 'user', '="ann has no cart"'],
+    ['db:5432 unreachable', 'db', '"5432 unreachable"'],
+    ['status: pending', 'status', '=pending'],
+    ['status=200, got 503', 'status', '="200, got 503"'],
   ]) {
-    const [, key = '', operator = '', value = ''] = matchComparison(typed) ?? [];
-    const term = anyOfTerm(tagConditions(key, operator, value, known));
-    assert.deepEqual([term.text, describeTerm(term)], [query, label]);
+    assert.equal(read(typed), atEveryLevel(key, filter, anyFieldContains(typed)), typed);
+    assert.deepEqual(parseFilter(read(typed)).parts.map(describeTerm), [`field or text matches ${typed}`]);
   }
+});
+
+test('quoted text is text, and so is anything whose left side is no field', () => {
+  assert.equal(anyFieldContains('a.b "c"'), '*:~"(?i)a\\\\.b \\"c\\""');
+  for (const text of [
+    'expected status=200, got 503',
+    'List<String> cannot be cast',
+    'cache:6379 unreachable',
+    'https://example.com/a?b=1#c',
+    'SELECT * FROM t WHERE a <> 1',
+    'x != y',
+    'a~b(',
+    'YWJj==',
+    '{"a": {"b": 1}}',
+    '{name=ann, id=7}',
+    '(none)',
+    'a or b',
+    'c:\\temp (1) | x',
+    '库存 #1',
+    'constructor',
+  ]) {
+    assert.equal(read(text), anyFieldContains(text), text);
+    const labels = parseFilter(`${read(text)} !${read(text)}`).parts.map(describeTerm);
+    assert.deepEqual(labels, [`text contains ${text}`, `text does not contain ${text}`]);
+  }
+  for (const quoted of ['"user=a"', "'user=a'", '“user=a”']) assert.equal(read(quoted), anyFieldContains('user=a'), quoted);
+});
+
+test('LogsQL is kept as it is', () => {
+  for (const query of [
+    'kind:in(2, 5)',
+    '"span_attr:a":=1 or name:b',
+    '!(name:a)',
+    '{name="a"}',
+    '*:word',
+    '"span_attr:*":x',
+    '* | limit 1',
+  ])
+    assert.equal(read(query), query);
+});
+
+test('a chip shows what was typed', () => {
+  const known = [...KNOWN, 'span_attr:error', 'event:event_attr:message'];
+  for (const typed of ['user = a', 'user ≠ a', 'customer.id > 5', 'error = true', 'message = a', 'event name = retry <N>'])
+    assert.deepEqual(parseFilter(read(typed, known)).parts.map(describeTerm), [typed]);
+});
+
+test('the suggested name of a field reads as that field', () => {
+  for (const field of ['span_attr:name', 'span_attr:a:b', 'span_attr:a b', 'status_message', 'link:link_trace_id', 'genai:model'])
+    assert.ok(read(`${keyOf(field)} = x`, [field]).includes(formatCondition({ field, comparison: '=', value: 'x', not: false })), field);
+});
+
+test('a misspelled key has similar ones', () => {
+  const similar = (/** @type {string} */ typed) =>
+    readTyped(typed, KNOWN).flatMap((term) => withSimilarKeys(term, KNOWN).map(describeTerm));
+  for (const key of ['customer', 'customerId', 'custmoer.id', 'app.customer_id'])
+    assert.deepEqual(similar(`${key}=7`), ['customer.id = 7']);
+  for (const key of ['customer.id', 'order']) assert.deepEqual(similar(`${key}=7`), []);
+});
+
+test('across a trace, the first condition and the negated ones stay on the span', () => {
+  const terms = acrossTrace(parseFilter(`name:=a !kind:=3 ${anyFieldContains('b | c')}`).parts) ?? [];
+  const labels = parseFilter(joinTerms(terms)).parts.map(describeTerm);
+  assert.deepEqual(labels, ['name = a', 'kind ≠ client', 'in the trace: text contains b | c']);
+  assert.equal(acrossTrace(terms), null);
 });

@@ -44,11 +44,11 @@ test('a late page of the previous trace list is not added to the next list', asy
   assert.match(await page.locator('.view .tab-line').innerText(), /^50 /);
 });
 
-test('the next filter can be typed while the fields of the last one are loading', async () => {
+test('the next filter can be typed while the key of the last one is being looked up', async () => {
   const page = await browser.page('');
-  const release = await hold(page, '**/logsql/field_names');
+  const release = await hold(page, '**/logsql/query', 'took');
   await page.getByRole('combobox', { name: /^Filter by/ }).focus();
-  for (const typed of ['duration > 1ms', 'kind = server']) {
+  for (const typed of ['took > 1ms', 'kind = server']) {
     await page.keyboard.type(typed);
     await page.keyboard.press('Enter');
   }

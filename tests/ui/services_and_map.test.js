@@ -102,7 +102,7 @@ test('a word is found in messages, events and fields, also in spans that are not
   const page = await visit('');
   const field = page.getByRole('combobox', { name: /^Filter/ });
   await field.fill('timeout');
-  for (const name of ['text contains timeout 31', 'message contains timeout 30', 'event exception.type contains timeout 1'])
+  for (const name of ['message = timeout after 250 ms 30', 'exception.type = SocketTimeoutException 1'])
     await page.getByRole('option', { name, exact: true }).waitFor();
   await field.press('Enter');
   await page.getByRole('button', { name: 'text contains timeout', exact: true }).waitFor();

@@ -10,6 +10,7 @@
  * @property {string} service
  * @property {string} [version]
  * @property {Record<string, Value>} [resource] Resource attributes that replace the default environment
+ * @property {Record<string, Value>} [scope] Scope attributes
  * @property {string} name
  * @property {number} kind As in OTLP: 1 internal, 2 server, 3 client, 4 producer, 5 consumer
  * @property {number} start Milliseconds since 1970
@@ -17,7 +18,7 @@
  * @property {Record<string, Value>} [attributes]
  * @property {string} [failure] The status message of a failed span
  * @property {Event[]} [events]
- * @property {{ trace: string, span: string }[]} [links]
+ * @property {{ trace: string, span: string, attributes?: Record<string, Value> }[]} [links]
  */
 
 /** Nanoseconds since 1970. @param {number} milliseconds */
@@ -54,7 +55,7 @@ function encodeSpan(span) {
       timeUnixNano: nanos(span.start + (event.at ?? 0)),
       attributes: keyValues(event.attributes),
     })),
-    links: span.links?.map((link) => ({ traceId: link.trace, spanId: link.span })),
+    links: span.links?.map((link) => ({ traceId: link.trace, spanId: link.span, attributes: keyValues(link.attributes) })),
     status: span.failure === undefined ? undefined : { code: 2, message: span.failure },
   };
 }
@@ -64,15 +65,23 @@ export function request(spans) {
   /** @type {Map<string, Span[]>} */
   const byResource = new Map();
   for (const span of spans) {
-    const resourceKey = JSON.stringify([span.service, span.version ?? '1.0.0', span.resource ?? { 'deployment.environment.name': 'test' }]);
+    const resourceKey = JSON.stringify([
+      span.service,
+      span.version ?? '1.0.0',
+      span.resource ?? { 'deployment.environment.name': 'test' },
+      span.scope ?? {},
+    ]);
     const group = byResource.get(resourceKey);
     if (group) group.push(span);
     else byResource.set(resourceKey, [span]);
   }
   const resourceSpans = [...byResource].map(([resourceKey, resourceSpanList]) => {
-    const [service, version, resource] = JSON.parse(resourceKey);
+    const [service, version, resource, scope] = JSON.parse(resourceKey);
     const attributes = keyValues({ 'service.name': service, 'service.version': version, ...resource });
-    return { resource: { attributes }, scopeSpans: [{ scope: { name: 'corpus' }, spans: resourceSpanList.map(encodeSpan) }] };
+    return {
+      resource: { attributes },
+      scopeSpans: [{ scope: { name: 'corpus', attributes: keyValues(scope) }, spans: resourceSpanList.map(encodeSpan) }],
+    };
   });
   return JSON.stringify({ resourceSpans });
 }

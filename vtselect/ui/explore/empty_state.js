@@ -1,7 +1,7 @@
-// The empty state: names the filter that excludes everything, or else the time of the latest span.
+// The empty state: says where the filter does match, and offers other readings of it that have results.
 
 import { queryRows } from '../shared/api.js';
-import { setParams } from '../shared/address.js';
+import { pageUrl, setParams } from '../shared/address.js';
 import { setChildren, make } from '../shared/dom.js';
 import { pluralize } from '../shared/format.js';
 import { latestSpanHint } from '../shared/latest.js';
@@ -11,27 +11,48 @@ import { rangeParams, toIso } from '../shared/time.js';
 import { currentFilter, setFilter } from '../filter/bar.js';
 import { joinTerms } from '../filter/parse.js';
 import { describeTerm } from '../filter/describe.js';
-import { SPAN_TYPES } from './query.js';
+import { acrossTrace, asText, withSimilarKeys } from '../filter/alternatives.js';
+import { ANY_FIELD } from '../filter/fields.js';
+import { fetchFilterFields } from '../filter/suggest.js';
+import { wordFromRegExp } from '../filter/word.js';
+import { extractIds } from '../frame/ids.js';
+import { SPAN_TYPES, countTraces, describeTraceCount } from './query.js';
 import { sampleTraces } from './span_type.js';
 
 /** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
+/** @typedef {import('../filter/parse.js').FilterTerm} FilterTerm */
+/** @typedef {import('../shared/dom.js').Child} Child */
+
+/** Each variant of a term takes a query. */
+const MAX_VARIED_TERMS = 8;
 
 /** @param {ExploreQuery} query @param {AbortSignal} signal @param {boolean} isPartial */
 export function emptyState(query, signal, isPartial) {
   if (isPartial) return unreadableNotice();
   const reason = make('div', { role: 'status' });
-  void explain(query, signal).then(
-    (found) => setChildren(reason, found),
-    () => {},
-  );
+  void explain(query, signal, (...lines) => setChildren(reason, ...lines)).catch(() => {});
   return emptyNotice(query.pipes ? 'The query returned no rows' : `No ${SPAN_TYPES[query.of].one}s found`, reason);
 }
 
-/** @param {ExploreQuery} query @param {AbortSignal} signal */
-async function explain(query, signal) {
-  /** @param {string} logsql @param {Record<string, string>} [timeParams] */
-  const countSpans = async (logsql, timeParams = rangeParams(query.range)) =>
-    Number((await queryRows(`${logsql} | stats count() spans`, timeParams, { signal, auxiliary: true })).rows[0]?.spans ?? 0);
+/** @param {string} logsql @param {ExploreQuery} query @param {AbortSignal} signal */
+async function countSpans(logsql, query, signal) {
+  const { rows } = await queryRows(`${logsql} | stats count() spans`, rangeParams(query.range), { signal, auxiliary: true });
+  return Number(rows[0]?.spans ?? 0);
+}
+
+/** @param {ExploreQuery} query @param {AbortSignal} signal @param {(...lines: (Child | Child[])[]) => void} show */
+async function explain(query, signal, show) {
+  const hidden = await hiddenMatches(query, signal);
+  if (hidden) return show(hidden);
+  const { parts } = currentFilter();
+  const [readings, removals] = await Promise.all([otherReadings(parts, query, signal), removalOffers(parts, query, signal)]);
+  show(readings, removals, traceIdHint(parts));
+  // This searches all stored spans, so it comes last.
+  return show(readings, await latestSpanHint(query.typed, signal), removals, traceIdHint(parts));
+}
+
+/** What hides the spans that match the filter in this range, if there are any. @param {ExploreQuery} query @param {AbortSignal} signal */
+async function hiddenMatches(query, signal) {
   const { parts } = currentFilter();
   const { one } = SPAN_TYPES[query.of];
   if (query.select || query.only)
@@ -41,7 +62,7 @@ async function explain(query, signal) {
       'Nothing in the selection matches.',
       button('Clear the selection', () => setParams({ select: null, only: null })),
     );
-  const found = query.pipes ? await countSpans(query.filter) : 0;
+  const found = query.pipes ? await countSpans(query.filter, query, signal) : 0;
   if (found > 0)
     return make(
       'p',
@@ -50,7 +71,7 @@ async function explain(query, signal) {
       `${pluralize(found, one)} match the filter, but the pipes return no rows.`,
     );
   if (query.of !== 'spans') {
-    const spans = await countSpans(query.typed);
+    const spans = await countSpans(query.typed, query, signal);
     if (spans > 0)
       return make(
         'p',
@@ -67,22 +88,55 @@ async function explain(query, signal) {
       button('Extend the time range', () => setParams({ range: null, from: toIso(BigInt(running.start)), to: toIso(query.range.to) })),
       'A matching span started before it.',
     );
-  // Try the query without each filter in turn, and offer the removals that give results.
-  const countsWithout = await Promise.all(
-    parts.slice(0, 8).map((_, index) => countSpans(allOf(joinTerms(parts.toSpliced(index, 1)) || '*', SPAN_TYPES[query.of].filter))),
+  return null;
+}
+
+/**
+ * Offers the filters that the user may have meant, if they match spans of any type.
+ * @param {FilterTerm[]} parts @param {ExploreQuery} query @param {AbortSignal} signal
+ */
+async function otherReadings(parts, query, signal) {
+  const known = parts.length > 0 ? await fetchFilterFields({ query: '*', range: query.range }).catch(() => []) : [];
+  const fields = known.map(({ value }) => value);
+  /** @param {FilterTerm[]} terms @param {string} label @param {string} reason */
+  const offer = async (terms, label, reason) => {
+    const traces = await countTraces(joinTerms(terms), query, signal).catch(() => 0);
+    const apply = () => setFilter(terms, undefined, { of: null });
+    return traces > 0 && make('p', { class: 'row' }, button(label, apply), `${reason}: ${describeTraceCount(traces)}.`);
+  };
+  const replacements = parts.slice(0, MAX_VARIED_TERMS).flatMap((term, index) => {
+    /** @param {string} reason */
+    const offerInstead = (reason) => (/** @type {FilterTerm} */ other) => offer(parts.with(index, other), describeTerm(other), reason);
+    return [
+      ...withSimilarKeys(term, fields).map(offerInstead('A similar key matches')),
+      ...asText(term).map(offerInstead('It occurs as text')),
+    ];
+  });
+  const across = acrossTrace(parts);
+  const acrossOffer = across && offer(across, 'Search across each trace', 'The conditions match different spans of the same trace');
+  return Promise.all([acrossOffer, ...replacements]);
+}
+
+/**
+ * Tries the query without each term in turn, and offers the removals that give results.
+ * @param {FilterTerm[]} parts @param {ExploreQuery} query @param {AbortSignal} signal
+ */
+function removalOffers(parts, query, signal) {
+  const { one, filter } = SPAN_TYPES[query.of];
+  return Promise.all(
+    parts.slice(0, MAX_VARIED_TERMS).map(async (term, index) => {
+      const others = parts.toSpliced(index, 1);
+      const spans = await countSpans(allOf(joinTerms(others), filter), query, signal).catch(() => 0);
+      const remove = button(`Without ${describeTerm(term)}`, () => setFilter(others));
+      return spans > 0 && make('p', { class: 'row' }, remove, `there are ${pluralize(spans, one)}`);
+    }),
   );
-  const suggestions = parts.flatMap((term, index) =>
-    countsWithout[index]
-      ? [
-          make(
-            'p',
-            { class: 'row' },
-            button(`Without ${describeTerm(term)}`, () => setFilter(parts.toSpliced(index, 1))),
-            `there are ${pluralize(countsWithout[index], one)}`,
-          ),
-        ]
-      : [],
-  );
-  if (suggestions.length) return suggestions;
-  return latestSpanHint(query.typed, signal);
+}
+
+/** An ID that is no trace is searched as a text. The trace's page explains why a trace may be missing. @param {FilterTerm[]} parts */
+function traceIdHint(parts) {
+  const condition = parts.length === 1 ? parts[0]?.condition : null;
+  const [id] = condition?.field === ANY_FIELD ? extractIds(wordFromRegExp(condition.value)) : [];
+  if (!id?.trace) return null;
+  return make('p', {}, make('a', { href: pageUrl(`trace/${id.trace}`, { from: null }) }, 'Look it up as a trace ID'));
 }

@@ -210,22 +210,10 @@ async function fetchSummaryOrExplain(query, signal, errorBox) {
           '\n',
           button(`Search for ${meant}`, () => setParams({ q: meant })),
         );
-      else void suggestWordFields(query, signal, errorBox);
+      else errorBox.append(...wordSuggestions());
     }
     throw error;
   }
-}
-
-/**
- * For a bare word, suggests the fields that contain it.
- * @param {ExploreQuery} query
- * @param {AbortSignal} signal
- * @param {HTMLElement} errorBox
- */
-async function suggestWordFields(query, signal, errorBox) {
-  const typed = getParam('q');
-  const alternatives = await wordSuggestions(query, signal);
-  if (alternatives.length && getParam('q') === typed && !signal.aborted) errorBox.append('\n', ...alternatives);
 }
 
 /** @param {ExploreQuery} query */

@@ -1,52 +1,25 @@
-// Suggests fields for a bare word. The server rejects bare words, because spans have no message field to search.
+// Offers a search in all fields for the bare words of a query. The server rejects bare words, because spans have no message field.
 
-import { queryRows } from '../shared/api.js';
 import { make } from '../shared/dom.js';
-import { pluralize } from '../shared/format.js';
-import { FAILED_FILTER, FAILURE_WORDS, OUTCOME, SERVICE, allOf, quote } from '../shared/logsql.js';
+import { FAILED_FILTER, FAILURE_WORDS } from '../shared/logsql.js';
 import { button } from '../shared/notice.js';
-import { rangeParams } from '../shared/time.js';
 import { currentFilter, setFilter } from '../filter/bar.js';
-import { fieldLabel } from '../filter/fields.js';
-import { joinTerms, parseTerm } from '../filter/parse.js';
-import { SPAN_TYPES } from './query.js';
+import { describeTerm } from '../filter/describe.js';
+import { parseTerm } from '../filter/parse.js';
+import { readTyped } from '../filter/typed.js';
 
-/** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
+/** @typedef {import('../filter/parse.js').FilterTerm} FilterTerm */
 
-/** Fields that users are likely to search by word. */
-const TEXT_FIELDS = [SERVICE, 'name', 'status_message', 'status_code'];
+/** @param {FilterTerm} term */
+const isBareWord = ({ text }) => /^("[^"]+"|[\p{L}\d_][\p{L}\d_.@/-]*)$/u.test(text);
 
-/** @param {ExploreQuery} query @param {AbortSignal} signal */
-export async function wordSuggestions(query, signal) {
+export function wordSuggestions() {
   const { parts } = currentFilter();
-  const wordIndex = parts.findIndex(({ text }) => /^("[^"]+"|[\w.-]+)$/.test(text));
-  const word = parts[wordIndex]?.text ?? '';
-  if (!word) return [];
-  const { one, filter: typeFilter } = SPAN_TYPES[query.of];
-  const fields = TEXT_FIELDS.filter((field) => field !== 'status_code' || /^(ok|unset)$/i.test(word));
-  const choices = fields.map((field) => ({ label: `${fieldLabel(field)} contains ${word}`, filter: `${quote(field)}:${word}` }));
-  if (FAILURE_WORDS.test(word)) choices.push({ label: `${fieldLabel(OUTCOME)} = failed`, filter: FAILED_FILTER });
-  const alternatives = choices.map(({ filter }) => parts.with(wordIndex, parseTerm(filter)));
-  /** Returns 0 if the query fails, for example because of another bare word. @param {string} logsql */
-  const countSpans = async (logsql) => {
-    const found = await queryRows(`${logsql} | stats count() spans`, rangeParams(query.range), { signal, auxiliary: true }).catch(
-      () => null,
-    );
-    return Number(found?.rows[0]?.spans ?? 0);
-  };
-  const found = await Promise.all(alternatives.map((terms) => countSpans(allOf(joinTerms(terms), typeFilter))));
-  const lines = found.flatMap((spans, index) => {
-    const [label = '', terms = parts] = [choices[index]?.label, alternatives[index]];
-    return spans > 0
-      ? [
-          make(
-            'p',
-            { class: 'row' },
-            button(label, () => setFilter(terms)),
-            `in ${pluralize(spans, one)}`,
-          ),
-        ]
-      : [];
-  });
-  return lines.length ? [make('p', {}, 'Choose the field to search for this word:'), ...lines] : [];
+  const words = parts.filter(isBareWord);
+  if (words.length === 0) return [];
+  const others = parts.filter((term) => !isBareWord(term));
+  const choices = [words.flatMap(({ text }) => readTyped(text, []))];
+  if (words.every(({ text }) => FAILURE_WORDS.test(text))) choices.push([parseTerm(FAILED_FILTER)]);
+  const buttons = choices.map((terms) => button(terms.map(describeTerm).join(', '), () => setFilter([...others, ...terms])));
+  return [make('p', { class: 'row' }, 'Search for:', buttons)];
 }

@@ -5,12 +5,9 @@ import { setChildren, icon, make } from '../shared/dom.js';
 import { bindKeys } from '../shared/keys.js';
 import { drawAfterPopups, popupItem, popup } from '../shared/popup.js';
 import { refreshNow } from '../shared/time.js';
-import { fieldLabel } from './fields.js';
 import { FilterField } from './field.js';
-import { joinTerms, parseFilter, parseTerm, formatCondition } from './parse.js';
+import { joinTerms, parseAnyOf, parseFilter, parseTerm, formatCondition } from './parse.js';
 import { describeTerm, termLabels } from './describe.js';
-import { parseWordSearch } from './word.js';
-import { parseTag } from './tags.js';
 
 /** @typedef {import('./parse.js').FilterTerm} FilterTerm */
 /** @typedef {import('./parse.js').Condition} Condition */
@@ -49,14 +46,14 @@ export function addCondition(condition) {
 export function filterBar(config, signal) {
   const chips = make('div', { class: 'chips' });
   const field = new FilterField(
-    { ...config, typed: () => joinTerms(currentFilter().parts) || '*' },
-    (added, replaced, matchesNonRequests) => {
+    config,
+    (added, replaced) => {
       const { parts, off } = currentFilter();
       const index = parts.findIndex((term) => term.text === replaced?.text);
-      // Explore counts only requests by default, which would hide the match, or the spans that a query with pipes asks for.
-      const needsAllSpans = matchesNonRequests || parseFilter(added.text).pipes !== '';
-      const extraParams = needsAllSpans && pagePath() === '' ? { of: 'spans' } : {};
-      setFilter(index < 0 ? [...parts, added] : parts.with(index, added), off, extraParams);
+      // Explore counts only requests by default, which would hide the spans that a query with pipes asks for.
+      const hasPipes = added.some(({ text }) => parseFilter(text).pipes !== '');
+      const extraParams = hasPipes && pagePath() === '' ? { of: 'spans' } : {};
+      setFilter(index < 0 ? [...parts, ...added] : parts.toSpliced(index, 1, ...added), off, extraParams);
     },
     () => {
       const { parts } = currentFilter();
@@ -102,8 +99,7 @@ function chipLabel(term) {
  */
 function chip(term, actions) {
   const { condition } = term;
-  const search = parseWordSearch(term.text);
-  const alternatives = search ?? parseTag(term.text);
+  const [alternatives] = parseAnyOf(term.text);
   const negated = condition
     ? formatCondition({ ...condition, not: !condition.not })
     : alternatives && (alternatives.not ? term.text.slice(1) : `!${term.text}`);
@@ -111,7 +107,6 @@ function chip(term, actions) {
   popup(
     text,
     (close) => [
-      search && make('p', { class: 'popup-title searched' }, `In ${search.fields.map(fieldLabel).join(', ')}`),
       negated &&
         popupItem((condition ?? alternatives)?.not ? 'Include matches' : 'Exclude matches', () => {
           close();

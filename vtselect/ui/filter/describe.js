@@ -1,7 +1,8 @@
 // Describes a filter term in plain words: "service = shop", "text contains timeout". Pure.
 
 import { fieldLabel, formatValue } from './fields.js';
-import { wordFromRegExp, parseWordSearch } from './word.js';
+import { parseInTrace } from './alternatives.js';
+import { wordFromRegExp } from './word.js';
 import { parseTag } from './tags.js';
 
 /** @typedef {import('./parse.js').FilterTerm} FilterTerm */
@@ -17,15 +18,17 @@ const OPERATOR_LABELS = { '=': ['=', '≠'], '~': ['matches', 'does not match'],
  * @returns {{ name: string, sign: string, value: string } | null}
  */
 export function termLabels(term) {
-  const { text } = term;
-  const condition = term.condition ?? parseTag(text);
-  if (!condition) {
-    const [caller, search] = [CALLED_BY.exec(text)?.[1], parseWordSearch(text)];
-    if (search) return { name: 'text', sign: search.not ? 'does not contain' : 'contains', value: search.word };
-    return caller ? { name: 'called by', sign: '', value: caller.replace(/^"|"$/g, '') } : null;
-  }
-  const { field, comparison, not, value } = condition;
-  const name = fieldLabel(field);
+  const caller = CALLED_BY.exec(term.text)?.[1];
+  if (caller) return { name: 'called by', sign: '', value: caller.replace(/^"|"$/g, '') };
+  const inTrace = parseInTrace(term);
+  const inner = inTrace && termLabels(inTrace);
+  if (inner) return { ...inner, name: `in the trace: ${inner.name}` };
+  const tag = parseTag(term);
+  if (!tag) return null;
+  const { field, comparison, not, value } = tag.condition;
+  if (tag.text) return { name: 'field or text', sign: OPERATOR_LABELS['~'][not ? 1 : 0] ?? '', value: tag.text };
+  const keys = tag.keys.length > 2 ? `one of ${tag.keys.length} fields` : tag.keys.join(' or ');
+  const name = term.condition ? fieldLabel(field) : keys;
   if (comparison === 'exists') return { name, sign: not ? 'is missing' : 'exists', value: '' };
   const word = comparison === '~' ? wordFromRegExp(value) : '';
   const operators = OPERATOR_LABELS[/** @type {keyof typeof OPERATOR_LABELS} */ (word ? ':' : comparison)] ?? [

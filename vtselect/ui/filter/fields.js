@@ -54,12 +54,6 @@ export function fieldLabel(field) {
   return event ? `${event[1]} ${event[2]}` : field;
 }
 
-/** Tells fields with the same label apart; '' for a built-in field. @param {string} field */
-export function attributeOrigin(field) {
-  const level = /^(?:event:|link:)?(resource|scope|span|event|link)_attr:/.exec(field)?.[1];
-  return level ? `${level} attribute` : '';
-}
-
 const KINDS = ['unspecified', 'internal', 'server', 'client', 'producer', 'consumer'];
 const STATUS = ['unset', 'ok', 'error'];
 

@@ -1,6 +1,6 @@
 // The fields that the left side of a typed comparison stands for. An attribute key stands for that key at every level. Pure.
 
-import { OUTCOME } from '../shared/logsql.js';
+import { OUTCOME, SERVICE } from '../shared/logsql.js';
 import { FIELD_PREFIX } from './comparison.js';
 import { EVENT_NAME, attributeFields, attributeKey, fieldForLabel, fieldLabel, isEnumField, isEnumValue } from './fields.js';
 import { escapeRegExp } from './input.js';
@@ -32,7 +32,7 @@ const JAEGER_TAGS = new Map([
 const HTTP_STATUS_FIELDS = ['span_attr:http.response.status_code', 'span_attr:http.status_code'];
 
 /** A number, possibly with units: `5`, `1.5 s`, `1m30s`, `2KiB`. */
-const QUANTITY = /^-?(\d*\.?\d+ ?[a-zµ]{1,3} ?)*(\d*\.?\d+)?$/i;
+const QUANTITY = /^-?([\d.]+ ?[a-zµ]{1,3} ?)*[\d.]*$/i;
 const DURATION = /^[\d.]+$|^([\d.]+ ?(ns|us|µs|ms|s|m|h|d) ?)+$/;
 
 /** True if LogsQL knows the field by this name. @param {string} name */
@@ -43,8 +43,9 @@ export const namedField = (key) => (isSpanField(key) ? key : (fieldForLabel(key)
 
 /** The left side that stands for the field. @param {string} field */
 export function keyOf(field) {
+  if (field === EVENT_NAME || fieldForLabel(fieldLabel(field)) === field) return fieldLabel(field);
   const key = attributeKey(field);
-  if (!key) return namedField(fieldLabel(field)) === field ? fieldLabel(field) : field;
+  if (!key) return field;
   const name = isSpanField(key) ? field : key;
   return /^-|[=~<>!:]/.test(name) ? JSON.stringify(name) : name;
 }
@@ -69,7 +70,9 @@ export function resolveComparison(typed, knownFields, alias) {
   const field = namedField(key) ?? alias;
   const onField = field ? spanFieldConditions(field, typed) : [];
   if (onField.length === 0) return { conditions: onAttributes, isKnown: isAttribute };
-  return { conditions: isAttribute && !isSpanField(key) ? [...onField, ...onAttributes] : onField, isKnown: true };
+  // A name such as `message` may also be an attribute key. `service` is not, because the UI's pickers and links write it.
+  const isAmbiguous = isAttribute && !isSpanField(key) && key !== fieldLabel(SERVICE);
+  return { conditions: isAmbiguous ? [...onField, ...onAttributes] : onField, isKnown: true };
 }
 
 /** Empty if the field cannot have the value, as in `status: pending`. @param {string} field @param {TypedComparison} typed */
@@ -94,6 +97,7 @@ function spanFieldConditions(field, typed) {
  * @returns {Condition}
  */
 export function conditionOn(field, { comparison, value, not, isQuoted }) {
+  if (isQuoted && comparison === '=' && value === '') return { field, comparison: 'exists', value, not: !not };
   if (isQuoted || !'=:'.includes(comparison) || !value.includes('*')) return { field, comparison, value, not };
   if (value === '*') return { field, comparison: 'exists', value: '', not };
   const pattern = value.split('*').map(escapeRegExp).join('.*');

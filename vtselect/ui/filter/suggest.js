@@ -49,7 +49,7 @@ async function runningSpansScope({ query, range }) {
  * @param {SuggestionScope} scope
  * @param {(part: SuggestionScope) => Promise<T[]>} read
  */
-export async function readOverlapping(scope, read) {
+async function readOverlapping(scope, read) {
   const running = runningSpansScope(scope).then((part) => (part ? read(part) : []));
   // The other suggestions are useful without these.
   return (await Promise.all([read(scope), running.catch(() => [])])).flat();
@@ -91,7 +91,7 @@ async function storedFields(scope, field) {
 }
 
 /** Lists each value once, most frequent first. Counts are not added, because they may be of the same spans. @param {Hit[]} list */
-function mergeHits(list) {
+export function mergeHits(list) {
   /** @type {Map<string, Hit>} */
   const merged = new Map();
   for (const hit of list.toSorted((a, b) => b.hits - a.hits)) if (!merged.has(hit.value)) merged.set(hit.value, hit);

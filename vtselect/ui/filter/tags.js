@@ -1,55 +1,29 @@
-// Jaeger's tag syntax: `error=true customer=7`. A key names an attribute at any level, or a span field. Pure.
+// Recognizes the terms that `readTyped` builds from several alternatives, so that they are shown and edited as they were typed. Pure.
 
 import { OUTCOME } from '../shared/logsql.js';
-import { EVENT_NAME, attributeKey, fieldForLabel } from './fields.js';
-import { buildCondition } from './input.js';
+import { ANY_FIELD, attributeKey } from './fields.js';
+import { keyOf } from './keys.js';
 import { parseAnyOf } from './parse.js';
+import { wordFromRegExp } from './word.js';
 
 /** @typedef {import('./parse.js').Condition} Condition */
-
-const TAG = /([\p{L}_][\p{L}\d_.-]*\s*(?:!=|>=|<=|=|>|<)\s*(?:"(?:[^"\\]|\\.)*"|[^\s"]+))(?:\s+(?:and\s+)?|$)/giuy;
-
-/** The tags under which Jaeger shows span fields. */
-const FIELD_TAGS = new Map([
-  ['span.kind', 'kind'],
-  ['otel.status_code', 'status_code'],
-  ['otel.status_description', 'status_message'],
-  ['otel.scope.name', 'scope_name'],
-  ['otel.scope.version', 'scope_version'],
-  ['otel.library.name', 'scope_name'],
-  ['otel.library.version', 'scope_version'],
-  ['event', EVENT_NAME],
-]);
-
-/** Splits a text that consists only of tags. In `query = SELECT a WHERE b=1`, the spaces belong to the value. @param {string} text */
-export function splitTags(text) {
-  const tags = [...text.matchAll(TAG)];
-  const isComplete = tags.length > 0 && tags.map(([whole]) => whole).join('') === text;
-  return isComplete ? tags.map(([, tag = '']) => tag) : [text];
-}
-
 /**
- * The alternative conditions that a tag stands for. Empty if its key is unknown, or is the UI's name of a span field.
- * @param {string} key @param {string} operator @param {string} value
- * @param {string[]} known Existing span fields, without the indexes of events and links
- * @returns {Condition[]}
+ * @typedef {object} Tag One comparison on alternative fields
+ * @property {Condition} condition The first alternative
+ * @property {string[]} keys The distinct left sides that stand for the fields
+ * @property {string} text A text that matches instead of the comparison, or ''
  */
-export function tagConditions(key, operator, value, known) {
-  if (known.includes(key) || fieldForLabel(key)) return [];
-  const conditionOn = (/** @type {string} */ field) => buildCondition(field, operator, value, known);
-  const flag = conditionOn('span_attr:error');
-  if (key === 'error' && flag.comparison === '=' && /^(true|false)$/i.test(flag.value)) {
-    const not = flag.not !== (flag.value.toLowerCase() === 'false');
-    const failed = { ...flag, field: OUTCOME, value: 'failed', not };
-    return known.includes(flag.field) ? [failed, { ...flag, value: 'true', not }] : [failed];
-  }
-  const attributes = known.filter((field) => attributeKey(field) === key).map(conditionOn);
-  const field = FIELD_TAGS.get(key);
-  return field ? [conditionOn(field), ...attributes] : attributes;
-}
 
-/** If a term tests one attribute key at several levels, returns it as a condition on that key. @param {string} text LogsQL */
-export function parseTag(text) {
-  const [first, ...others] = parseAnyOf(text).map((condition) => ({ ...condition, field: attributeKey(condition.field) }));
-  return first?.field && others.every((other) => JSON.stringify(other) === JSON.stringify(first)) ? first : null;
+/** @param {import('./parse.js').FilterTerm} term @returns {Tag | null} */
+export function parseTag(term) {
+  const alternatives = term.condition ? [term.condition] : parseAnyOf(term.text);
+  const last = alternatives.at(-1);
+  const text = alternatives.length > 1 && last?.field === ANY_FIELD && last.comparison === '~' ? wordFromRegExp(last.value) : '';
+  // `error=true` begins with the derived outcome, followed by the attribute.
+  const isErrorFlag = alternatives[0]?.field === OUTCOME && attributeKey(alternatives[1]?.field ?? '') === 'error';
+  const conditions = alternatives.slice(isErrorFlag ? 1 : 0, text ? -1 : undefined);
+  const [condition] = conditions;
+  if (!condition || conditions.some(({ comparison, value }) => comparison !== condition.comparison || value !== condition.value))
+    return null;
+  return { condition, keys: [...new Set(conditions.map(({ field }) => keyOf(field)))], text };
 }

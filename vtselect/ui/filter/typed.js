@@ -1,5 +1,6 @@
 // The UI's one reader of typed text: comparisons, LogsQL, or a text to search for in all fields. Pure.
 
+import { SERVICE } from '../shared/logsql.js';
 import { FIELD_PREFIX, isWordKey, readComparisons } from './comparison.js';
 import { attributeKey } from './fields.js';
 import { conditionOn, isSpanField, namedField, resolveComparison } from './keys.js';
@@ -29,14 +30,11 @@ const WILDCARD = /(?<![ (])\*|\*(?![ )])/;
 export function readTyped(text, knownFields, aliases = new Map()) {
   const typed = text.trim();
   if (typed === '') return [];
-  if (isLogsQl(typed, knownFields)) return [parseTerm(typed)];
+  if (isLogsQl(typed, knownFields, aliases)) return [parseTerm(typed)];
   const comparisons = readComparisons(typed).map((found) => ({
     ...found,
     ...resolveComparison(found, knownFields, aliases.get(found.key)),
   }));
-  const isCondition = (/** @type {(typeof comparisons)[number]} */ { isKnown, conditions, key, comparison, value, not }) =>
-    // A key that no span has yet may still arrive. Its negation would match every span, and the text may be no regular expression.
-    isKnown || (conditions.length > 0 && isWordKey(key) && value !== '' && !not && comparison !== '~');
   if (comparisons.length === 0 || !comparisons.every(isCondition)) return [textTerm(typed)];
   const mayBeText = comparisons.some(({ isKnown, resemblesProse }) => !isKnown || resemblesProse);
   return comparisons.map(({ conditions, text }) =>
@@ -44,12 +42,27 @@ export function readTyped(text, knownFields, aliases = new Map()) {
   );
 }
 
-/** True if the text is passed to the server as it is. @param {string} text @param {string[]} knownFields */
-export function isLogsQl(text, knownFields) {
-  if (LOGSQL_START.test(text)) return true;
+/** @param {import('./comparison.js').TypedComparison & ReturnType<typeof resolveComparison>} typed */
+function isCondition({ key, comparison, value, not, isQuoted, isKnown, conditions }) {
+  if (conditions.length === 0 || (value === '' && !isQuoted)) return false;
+  // A key that no span has yet may still arrive. But its negation would match every span, `a~b(` is no regular expression, and
+  // `a:b` is usually an address.
+  return isKnown || (isWordKey(key) && value !== '' && !not && comparison !== '~' && comparison !== ':');
+}
+
+/** True for JSON and printed maps, which begin with a brace as TraceQL and stream filters do. @param {string} text */
+export const isPastedObject = (text) => /^\{\s*(("[^"]*"|'[^']*'|\w+):\s|"[^"]*":|\w+=[^"'`(,]*,)/.test(text);
+
+/**
+ * True if the text is passed to the server as it is.
+ * @param {string} text @param {string[]} knownFields @param {Map<string, string>} [aliases]
+ */
+export function isLogsQl(text, knownFields, aliases) {
+  if (LOGSQL_START.test(text)) return !isPastedObject(text);
   const field = firstField(text);
   if (isSpanField(field)) return true;
-  const isKey = namedField(field) !== undefined || knownFields.some((known) => field !== '' && attributeKey(known) === field);
+  const isKey =
+    namedField(field) !== undefined || aliases?.has(field) || knownFields.some((known) => field !== '' && attributeKey(known) === field);
   return isKey && LOGSQL_SYNTAX.test(text);
 }
 
@@ -64,7 +77,7 @@ export function possibleKeys(text) {
   const typed = text.trim();
   if (isLogsQl(typed, [])) return [];
   const keys = [firstField(typed), ...readComparisons(typed).map(({ key }) => key)];
-  return [...new Set(keys)].filter((key) => key !== '' && !isSpanField(key));
+  return [...new Set(keys)].filter((key) => key !== '' && !isSpanField(key) && namedField(key) !== SERVICE);
 }
 
 /** @param {string} text */

@@ -9,10 +9,13 @@ import { SERVICE, fieldEquals } from '../shared/logsql.js';
 import { count } from '../shared/format.js';
 import { OptionList } from '../shared/options.js';
 import { fromMs, formatMinute } from '../shared/time.js';
-import { parseFilter } from '../filter/parse.js';
+import { joinTerms, parseFilter } from '../filter/parse.js';
 import { describeTerm } from '../filter/describe.js';
 import { isTraceQl, withoutStrings } from '../filter/language.js';
-import { extractIds } from './ids.js';
+import { lookUpTyped, mayHaveTrace } from '../filter/lookup.js';
+import { isPastedObject } from '../filter/typed.js';
+import { anyFieldContains } from '../filter/word.js';
+import { extractIds, idsAsWritten } from './ids.js';
 import { recentEntries } from './recent.js';
 import { viewUrl } from './views.js';
 
@@ -96,28 +99,26 @@ class TargetResolver {
     const requestId = ++this.#requestId;
     if (isQuery(text)) return this.#show([target('Run this TraceQL query', '', pageUrl('', { q: text.trim() }))]);
     const ids = extractIds(text);
-    if (ids.length === 0) return this.#searchNames(text.trim().toLowerCase(), requestId);
-    const exactId = ids.length === 1 && ids[0]?.trace ? ids[0] : null;
-    if (exactId && pasted) return this.open(traceUrl(exactId));
-    if (exactId) return this.#show([target(`Trace ${exactId.trace}`, exactId.span && `span ${exactId.span}`, traceUrl(exactId))]);
+    if (ids.length === 0) return this.#searchNames(text.trim(), requestId);
     this.#show([], 'Looking up these IDs…');
     try {
-      const found = await lookUp(ids, this.signal);
-      if (requestId !== this.#requestId) return undefined;
-      if (found.length === 1 && pasted && found[0]) return this.open(found[0].value);
-      return this.#show(found, found.length ? '' : 'No trace or span found with this ID.');
+      const found = await findTraces(ids, this.signal);
+      if (requestId !== this.#requestId || this.signal.aborted) return undefined;
+      const searches = idsAsWritten(text).map((id) => searchTarget(id, anyFieldContains(id)));
+      const [only, ...others] = found.length > 0 ? found : searches;
+      if (pasted && only && others.length === 0) return this.open(only.value);
+      if (found.length > 0) return this.#show(found);
+      // The trace's page explains why a trace may be missing.
+      return this.#show([...searches, ...ids.filter((id) => id.trace).map(traceTarget)], 'No trace or span has this ID.');
     } catch (error) {
-      if (requestId === this.#requestId && !this.signal.aborted)
-        this.#show(
-          ids.filter((id) => id.trace).map((id) => target(`Trace ${id.trace}`, '', traceUrl(id))),
-          String(error),
-        );
+      if (requestId === this.#requestId && !this.signal.aborted) this.#show(ids.filter((id) => id.trace).map(traceTarget), String(error));
     }
     return undefined;
   }
 
-  /** @param {string} typed @param {number} requestId */
-  async #searchNames(typed, requestId) {
+  /** @param {string} text @param {number} requestId */
+  async #searchNames(text, requestId) {
+    const typed = text.toLowerCase();
     const pages = PAGES.filter(([name]) => name.toLowerCase().startsWith(typed)).map(([name, to]) => ({
       ...target(name, '', pageUrl(to)),
       group: 'Pages',
@@ -140,13 +141,20 @@ class TargetResolver {
       .filter(({ name }) => rank(name) >= 0)
       .map((view) => ({ ...target(view.name, '', viewUrl(view)), group: 'Named views' }));
     const all = typed ? [...found, ...pages, ...views, ...recent] : [...recent, ...pages, ...views, ...found];
-    this.#show(all, all.length ? '' : 'No service or page has this name, and it contains no ID.');
+    this.#show(all);
+    if (!text || this.signal.aborted) return;
+    const terms = await lookUpTyped(text);
+    if (requestId === this.#requestId && !this.signal.aborted) this.#show([...all, searchTarget(text, joinTerms(terms))]);
   }
 
   /** @param {Target[]} targets @param {string} [hint] */
   #show(targets, hint = '') {
     const [first] = targets;
-    if (first && this.#autoOpenRequestId === this.#requestId) return this.open(first.value);
+    if (first && this.#autoOpenRequestId === this.#requestId) {
+      // Later results of this request must not open a second page.
+      this.#requestId++;
+      return this.open(first.value);
+    }
     this.options.show(targets, { first: true, hint, keep: true });
   }
 }
@@ -155,6 +163,9 @@ class TargetResolver {
 function target(text, hint, href, service) {
   return { value: href, href, hint, text: [service !== undefined && make('span', { class: `mark s${colorIndex(service)}` }), text].flat() };
 }
+
+/** @param {string} text @param {string} filter LogsQL @returns {Target} */
+const searchTarget = (text, filter) => ({ ...target(`Search spans for ${text}`, '', pageUrl('', { q: filter })), group: 'Search' });
 
 /** Recently opened traces and filters that contain the typed text. @param {string} typed @returns {Target[]} */
 function recentTargets(typed) {
@@ -171,10 +182,21 @@ function recentTargets(typed) {
 const SCOPED_COMPARISON = /[\s{(](span|resource|trace|link|event)?[.:][\w.]+\s*!?=/;
 
 /** Log lines may also begin with a brace, and are pasted for their IDs. @param {string} text */
-const isQuery = (text) => isTraceQl(text) && (extractIds(text).length === 0 || SCOPED_COMPARISON.test(withoutStrings(text)));
+const isQuery = (text) =>
+  isTraceQl(text) && !isPastedObject(text.trim()) && (extractIds(text).length === 0 || SCOPED_COMPARISON.test(withoutStrings(text)));
 
 /** @param {ExtractedId} id */
 const traceUrl = (id) => pageUrl(`trace/${id.trace}`, { span: id.span, from: null });
+
+/** @param {ExtractedId} id */
+const traceTarget = (id) => target(`Trace ${id.trace}`, id.span && `span ${id.span}`, traceUrl(id));
+
+/** A single trace ID needs no name to choose by, so only its existence is checked. @param {ExtractedId[]} ids @param {AbortSignal} signal */
+async function findTraces(ids, signal) {
+  const [first] = ids;
+  if (ids.length > 1 || !first?.trace) return lookUp(ids, signal);
+  return (await mayHaveTrace(first.trace)) ? [traceTarget(first)] : [];
+}
 
 /**
  * Looks up which of the IDs are stored. Short IDs are tried as both span IDs and trace IDs.

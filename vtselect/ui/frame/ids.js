@@ -42,6 +42,13 @@ export function extractIds(text) {
   return found;
 }
 
+/** The distinct IDs as they are written in the text, for a search among values. @param {string} text */
+export function idsAsWritten(text) {
+  if (/^\S+$/.test(text.trim()) && !/[/=]/.test(text)) return [text.trim()];
+  const decoded = urlDecode(text);
+  return [...new Set([UUID, LONG_ID, SHORT_ID, BASE64].flatMap((pattern) => decoded.match(pattern) ?? []))];
+}
+
 /** URL-decodes the text twice, because some links are double-encoded. @param {string} text */
 function urlDecode(text) {
   try {

@@ -52,7 +52,7 @@ export class OptionList {
    *   options; `keep`: keeps the option selected by arrow keys, if it is still listed
    */
   show(options, config = {}) {
-    const previous = config.keep && this.#selectedIndex > 0 ? this.#shown[this.#selectedIndex] : undefined;
+    const previous = config.keep && this.#selectedIndex >= (config.first ? 1 : 0) ? this.#shown[this.#selectedIndex] : undefined;
     const keptIndex = options.findIndex((option) => option.value === previous?.value);
     this.#shown = options;
     let group = '';

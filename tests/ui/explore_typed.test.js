@@ -1,0 +1,198 @@
+// Whatever a user types or pastes into Explore finds the spans that have it.
+
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { openBrowser } from './support/browser.js';
+import { send } from './support/otlp.js';
+import { Random } from './support/random.js';
+import { startServer } from './support/server.js';
+
+/** @typedef {import('./support/otlp.js').Span} Span */
+/** @typedef {import('playwright-core').Page} Page */
+
+const NOW = Date.now();
+const HOUR = 3_600_000;
+const SEED = Number(process.env['VT_UI_SEED'] ?? 1);
+const CUSTOMER_UUID = '3f2b8c1e-9d4a-4b6f-8a21-5c7e0d9f1a34';
+const random = new Random(SEED);
+
+/** @param {Partial<Span>} span @returns {Span} */
+const request = (span) => ({
+  trace: random.hex(32),
+  id: random.hex(16),
+  service: 'shop',
+  name: 'order',
+  kind: 2,
+  start: NOW - 60_000,
+  duration: 5,
+  ...span,
+});
+
+/** @param {number} count @param {Partial<Span>} span */
+const requests = (count, span) => Array.from({ length: count }, () => request(span));
+
+/** Values that resemble the syntax of a filter. `id` makes each unique. @type {((id: string) => string | number)[]} */
+const SHAPES = [
+  (id) => `say "${id}" and 'bye'`,
+  (id) => `Error: code ${id}: refused`,
+  (id) => `cache-${id}:6379 unreachable`,
+  (id) => `token=${id} retry=true`,
+  (id) => `status=200, got ${id}`,
+  (id) => `Map<String, ${id}> cannot be cast`,
+  (id) => `C:\\Users\\${id}\\new (1).txt`,
+  (id) => `Größe 库存 ${id} #1`,
+  () => [8, 4, 4, 4, 12].map((digits) => random.hex(digits)).join('-'),
+  () => 9_000_000_000 + random.below(1_000_000_000),
+  (id) => `https://example.com/a%20b?id=${id}&b=[1]|2#top`,
+  (id) => `SELECT * FROM t WHERE a <> '${id}' OR b >= $1`,
+  (id) => `{"user":{"id":"${id}"}}`,
+  (id) => `${id}+tag@example.com`,
+];
+
+/** The parts of a span that can hold a value. @type {((value: string | number) => Partial<Span>)[]} */
+const PLACES = [
+  (value) => ({ name: String(value) }),
+  (value) => ({ failure: String(value) }),
+  (value) => ({ events: [{ name: String(value) }] }),
+  (value) => ({ attributes: { 'picked.value': value } }),
+  (value) => ({ resource: { 'picked.value': value } }),
+  (value) => ({ scope: { 'picked.value': value } }),
+  (value) => ({ events: [{ name: 'first' }, { name: 'second', attributes: { 'picked.value': value } }] }),
+  (value) => ({ links: [{ trace: random.hex(32), span: random.hex(16), attributes: { 'picked.value': value } }] }),
+];
+
+const firstPlace = random.below(PLACES.length);
+const PICKED = SHAPES.map((shape, index) => {
+  const value = shape(`v${random.hex(8)}`);
+  const place = PLACES[(firstPlace + index) % PLACES.length]?.(value);
+  return {
+    text: String(value),
+    isAttribute: JSON.stringify(place).includes('picked.value'),
+    span: request({ kind: random.pick([1, 2, 3]), ...place }),
+  };
+});
+
+const deadlocks = requests(3, { attributes: { 'customer.id': 7 } }).flatMap((parent) => {
+  const events = [{ name: 'exception', attributes: { 'exception.message': 'deadlock detected' } }];
+  return [parent, request({ trace: parent.trace, parent: parent.id, kind: 3, name: 'UPDATE', events })];
+});
+
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
+let browser;
+/** @type {import('./support/server.js').Server} */
+let server;
+before(async () => {
+  [browser, server] = await Promise.all([openBrowser(), startServer()]);
+  await send(server.url, [
+    ...PICKED.map(({ span }) => span),
+    ...deadlocks,
+    ...requests(2, { attributes: { 'customer.id': 123 } }),
+    ...requests(5, { attributes: { 'customer.id': 1234 } }),
+    ...requests(4, { attributes: { 'customer.id': CUSTOMER_UUID } }),
+    ...requests(6, { attributes: { 'account.id': 'acct-900' }, start: NOW - 3 * HOUR }),
+    ...requests(2, { attributes: { 'user.email': 'zed@example.com' } }),
+    request({ resource: { 'user.email': 'zed@example.com' }, start: NOW - 3 * HOUR }),
+    request({ events: [{ name: 'login', attributes: { 'user.email': 'zed@example.com' } }], start: NOW - 3 * HOUR }),
+  ]);
+});
+after(() => browser.close(server));
+
+/** @param {string} [path] */
+const visit = (path = '') => browser.page(`${server.url}/ui/${path}`);
+/** @param {Page} page */
+const filterInput = (page) => page.getByRole('combobox', { name: /^Filter/ });
+/** @param {Page} page */
+const currentQuery = (page) => new URL(page.url()).searchParams.get('q');
+/** @param {Page} page @param {string} traces */
+const waitForTraces = (page, traces) => page.locator('.view').getByText(traces, { exact: true }).waitFor();
+
+/** @param {Page} page @param {string} text */
+async function addFilter(page, text) {
+  const before = currentQuery(page);
+  await filterInput(page).fill(text);
+  await filterInput(page).press('Enter');
+  await page.waitForURL((url) => url.searchParams.get('q') !== before);
+}
+
+/** @param {Page} page */
+async function removeFilter(page) {
+  await page.getByRole('button', { name: /^Remove / }).click();
+  await page.waitForURL((url) => !url.searchParams.get('q'));
+}
+
+test(`stored values are found as they are, and by their key (seed ${SEED})`, async (context) => {
+  const page = await visit();
+  for (const { text, isAttribute, span } of PICKED) {
+    for (const typed of isAttribute ? [text, `picked.value = ${text}`] : [text]) {
+      context.diagnostic(typed);
+      await addFilter(page, typed);
+      await page.locator(`.traces a[href*="${span.trace}"]`).first().waitFor();
+      await waitForTraces(page, '1 trace');
+      await removeFilter(page);
+      await page.locator('.traces tbody tr').nth(1).waitFor();
+    }
+  }
+});
+
+test('Enter searches for the typed value, although another is suggested', async () => {
+  const page = await visit();
+  await filterInput(page).fill('customer.id=12');
+  await page.getByRole('option', { name: /^1234/ }).waitFor();
+  assert.equal(await page.getByRole('option', { selected: true }).count(), 0);
+  await filterInput(page).press('Enter');
+  await page.getByRole('button', { name: 'Remove customer.id = 12', exact: true }).click();
+  await addFilter(page, 'customer.id=123');
+  await waitForTraces(page, '2 traces');
+});
+
+test('a chip means the same at every range', async () => {
+  for (const [typed = '', traces = ''] of [
+    ['user.email = zed@example.com', '4 traces'],
+    ['account.id=acct-900', '6 traces'],
+    ['acct-900', '6 traces'],
+  ]) {
+    const page = await visit('?range=1h');
+    await addFilter(page, typed);
+    const query = currentQuery(page);
+    if (typed.includes('acct')) await page.getByRole('button', { name: 'Jump to that time' }).waitFor();
+    await page.getByRole('button', { name: /^1h/ }).click();
+    await page.getByRole('button', { name: '6h', exact: true }).click();
+    await waitForTraces(page, traces);
+    await removeFilter(page);
+    await addFilter(page, typed);
+    assert.equal(currentQuery(page), query);
+    await page.close();
+  }
+});
+
+test('Live finds a value and a key that no span had when they were typed', async () => {
+  const page = await visit('live');
+  await addFilter(page, 'cust-999');
+  await addFilter(page, 'tenant.id=t-999');
+  await send(server.url, [
+    request({ name: 'first order', start: Date.now(), attributes: { 'customer.id': 'cust-999', 'tenant.id': 't-999' } }),
+  ]);
+  await page.locator('.live tbody tr', { hasText: 'first order' }).waitFor();
+});
+
+test('an ID that is no trace is searched as a value in Go to, and a trace ID opens its trace', async () => {
+  const page = await visit('services');
+  await page.getByRole('button', { name: /^Go to/ }).click();
+  await page.getByRole('combobox', { name: 'Go to' }).fill(CUSTOMER_UUID);
+  await page.keyboard.press('Enter');
+  await waitForTraces(page, '4 traces');
+  await filterInput(page).fill(deadlocks[0]?.trace ?? '');
+  await filterInput(page).press('Enter');
+  await page.waitForURL(new RegExp(`/trace/${deadlocks[0]?.trace}`));
+});
+
+test('an empty result offers a similar key, and a search across each trace', async () => {
+  const page = await visit();
+  await addFilter(page, 'customer=7');
+  await page.getByRole('button', { name: 'customer.id = 7', exact: true }).click();
+  await waitForTraces(page, '3 traces');
+  await addFilter(page, 'deadlock detected');
+  await page.getByRole('button', { name: 'Search across each trace' }).click();
+  await page.getByRole('button', { name: 'in the trace: text contains deadlock detected', exact: true }).waitFor();
+  await waitForTraces(page, '3 traces');
+});

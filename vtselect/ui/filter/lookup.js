@@ -1,0 +1,53 @@
+// Reads typed text with the server's knowledge of keys. It asks about all stored spans, so that the time range cannot change the meaning.
+
+import { queryRows } from '../shared/api.js';
+import { quote } from '../shared/logsql.js';
+import { isWordKey } from './comparison.js';
+import { correctQuery } from './corrections.js';
+import { attributeFields, attributeKey } from './fields.js';
+import { isSpanField, namedField } from './keys.js';
+import { anyOfTerm, parseTerm } from './parse.js';
+import { isLogsQl, possibleKeys, readTyped } from './typed.js';
+
+/** Short, because the user is waiting. */
+const LOOKUP_TIMEOUT = '5s';
+/** A pasted log line may have many keys, and each takes two requests. */
+const MAX_KEYS = 10;
+
+/** The terms for a typed text, with typos in LogsQL corrected. @param {string} text */
+export async function lookUpTyped(text) {
+  const keys = possibleKeys(text).slice(0, MAX_KEYS);
+  const [stored, aliased] = await Promise.all([Promise.all(keys.map(storedAttribute)), Promise.all(keys.map(aliasOf))]);
+  const knownFields = stored.flat();
+  const aliases = new Map(aliased.flat());
+  const terms = readTyped(text, knownFields, aliases);
+  if (!isLogsQl(text.trim(), knownFields, aliases)) return terms;
+  return Promise.all(terms.map(async (term) => parseTerm(await correctQuery(term.text))));
+}
+
+/**
+ * The fields of the key, if any stored span has one of them. After a failure the key counts as unknown, and then matches as text too.
+ * @param {string} key
+ */
+async function storedAttribute(key) {
+  const fields = attributeFields(key);
+  const exists = anyOfTerm(fields.map((field) => ({ field, comparison: 'exists', value: '', not: false })));
+  const options = { auxiliary: true, allEnvironments: true };
+  const found = await queryRows(`${exists.text} | limit 1 | fields _time`, { timeout: LOOKUP_TIMEOUT }, options).catch(() => null);
+  return found?.rows.length ? fields : [];
+}
+
+/** The field that other tools call by this key, such as `name` for `operationName`. @param {string} key @returns {Promise<[string, string][]>} */
+async function aliasOf(key) {
+  if (!isWordKey(key) || namedField(key)) return [];
+  const field = parseTerm(await correctQuery(`${quote(key)} = 1`)).condition?.field ?? '';
+  // For any other key with a dot, the server guesses a level.
+  return isSpanField(field) && attributeKey(field) !== key ? [[key, field]] : [];
+}
+
+/** False only if the server knows that it has no span of the trace. @param {string} traceId Hexadecimal */
+export async function mayHaveTrace(traceId) {
+  const options = { auxiliary: true, allEnvironments: true };
+  const found = await queryRows(`trace_id:in(${traceId}) | limit 1 | fields _time`, {}, options).catch(() => null);
+  return !found || found.partial || found.rows.length > 0;
+}
