@@ -101,6 +101,7 @@ test('typed comparisons become the intended LogsQL', () => {
     ['event="retry <N>"', '"event:event_name":pattern_match_full("retry <N>")'],
     ['error=true span.kind=client and took > 5ms', '"derived:outcome":=failed kind:=client duration:>5ms'],
     ['query = SELECT a WHERE b=1', atEveryLevel('query', '="SELECT a WHERE b=1"')],
+    ['query = a=1 b=2', atEveryLevel('query', '="a=1 b=2"')],
     ['query=/a?b=1&c=2', atEveryLevel('query', '="/a?b=1&c=2"')],
   ])
     assert.equal(read(typed), query, typed);

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { attributeFields } from '../../vtselect/ui/filter/fields.js';
 import { extractIds } from '../../vtselect/ui/frame/ids.js';
 import { translateLegacyUrl } from '../../vtselect/ui/frame/old_links.js';
 
@@ -54,10 +55,11 @@ test('Jaeger links keep working', () => {
   const params = new URLSearchParams(search ?? '');
   assert.equal(params.get('q'), '"resource_attr:service.name":="shop" name:="GET /" duration:>=5ms "derived:outcome":=failed');
   assert.equal(params.get('range'), '2h');
+  const onZone = attributeFields('zone').map((field) => `"${field}":="a"`);
   const tags = encodeURIComponent(JSON.stringify({ 'span.kind': 'server', 'otel.status_code': 'ERROR', zone: 'a' }));
   assert.equal(
     new URLSearchParams(translateLegacyUrl('search', `?tags=${tags}`, '') ?? '').get('q'),
-    'kind:="server" status_code:="ERROR" ("span_attr:zone":="a" or "resource_attr:zone":="a")',
+    `kind:="server" status_code:="ERROR" (${onZone.join(' or ')})`,
   );
   assert.equal(translateLegacyUrl(`trace/${TRACE}`, '?uiFind=stock', ''), `trace/${TRACE}?find=stock`);
   assert.equal(translateLegacyUrl(`trace/${TRACE}`, '?span=1', ''), null);

@@ -36,7 +36,7 @@ const SHAPES = [
   (id) => `say "${id}" and 'bye'`,
   (id) => `Error: code ${id}: refused`,
   (id) => `cache-${id}:6379 unreachable`,
-  (id) => `token=${id} retry=true`,
+  (id) => `ticket=${id} retry=true`,
   (id) => `status=200, got ${id}`,
   (id) => `Map<String, ${id}> cannot be cast`,
   (id) => `C:\\Users\\${id}\\new (1).txt`,
@@ -168,7 +168,9 @@ test('a chip means the same at every range', async () => {
 test('Live finds a value and a key that no span had when they were typed', async () => {
   const page = await visit('live');
   await addFilter(page, 'cust-999');
+  const streaming = page.waitForResponse((response) => /tail.*tenant\.id/s.test(response.url() + response.request().postData()));
   await addFilter(page, 'tenant.id=t-999');
+  await streaming;
   await send(server.url, [
     request({ name: 'first order', start: Date.now(), attributes: { 'customer.id': 'cust-999', 'tenant.id': 't-999' } }),
   ]);

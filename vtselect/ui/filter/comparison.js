@@ -24,6 +24,8 @@ const TAG = new RegExp(
   String.raw`([!-]?(?:${QUOTED}|${WORD_KEY})\s*(?:${OPERATOR})\s*(?:${QUOTED}|[^\s"]+?))(?:,?\s+(?:(?:and|&&)\s+)?|$)`,
   'giuy',
 );
+/** In `message = user=ann retry=true`, the value is the list. */
+const VALUE_WITH_TAGS = /^\S+ = [\w.-]+=/;
 const QUOTED_VALUE = new RegExp(`^(${QUOTED})[,;]?$`, 'su');
 const IS_WORD_KEY = new RegExp(`^${WORD_KEY}$`, 'u');
 
@@ -65,6 +67,6 @@ export function readComparison(text) {
 /** Reads a list of comparisons, such as Jaeger's tags. In `query = SELECT a WHERE b=1`, the spaces belong to the value. @param {string} text */
 export function readComparisons(text) {
   const tags = [...text.matchAll(TAG)];
-  const isList = tags.length > 1 && tags.map(([whole]) => whole).join('') === text;
+  const isList = tags.length > 1 && !VALUE_WITH_TAGS.test(text) && tags.map(([whole]) => whole).join('') === text;
   return (isList ? tags.map(([, tag = '']) => tag) : [text]).flatMap((tag) => readComparison(tag) ?? []);
 }

@@ -12,7 +12,7 @@ import { keyOf, resolveComparison } from './keys.js';
 import { anyOfTerm } from './parse.js';
 import { fetchFilterFields, fetchValues, mergeHits } from './suggest.js';
 import { isLogsQl, readTyped } from './typed.js';
-import { anyFieldContains } from './word.js';
+import { anyFieldContains, wordFromRegExp } from './word.js';
 
 /** @typedef {import('./parse.js').Condition} Condition */
 /** @typedef {import('./suggest.js').SuggestionScope} SuggestionScope */
@@ -47,8 +47,9 @@ export async function fetchSuggestions(text, scope) {
     .filter(({ value }) => value.toLowerCase().includes(text.toLowerCase()))
     .slice(0, 40)
     .map(({ value, hits }) => ({ value: { key: value }, text: value, hint: count(hits), group: 'Fields, with span counts' }));
-  const asTyped = readTyped(text, known).map((term) => ({ value: { typed: text }, text: describeTerm(term), hint: 'Enter' }));
-  return { options: [...asTyped, ...mostUsed, ...keys], searchedText: text };
+  const terms = readTyped(text, known);
+  const asTyped = terms.map((term) => ({ value: { typed: text }, text: describeTerm(term), hint: 'Enter' }));
+  return { options: [...asTyped, ...mostUsed, ...keys], searchedText: wordFromRegExp(terms[0]?.condition?.value ?? '') };
 }
 
 /**

@@ -63,6 +63,9 @@ const TAG_FIELDS = new Map([
   ['otel.scope.version', 'scope_version'],
 ]);
 
+/** As in `attributeFields`, which is not imported because every page loads this module. */
+const LEVELS = ['span_attr', 'resource_attr', 'scope_attr', 'event:event_attr', 'link:link_attr'];
+
 /** `/search?service=…&operation=…&tags={…}&minDuration=…&start=…&end=…` in microseconds. @param {URLSearchParams} old */
 function translateJaegerSearch(old) {
   /** @param {string} text */
@@ -78,7 +81,7 @@ function translateJaegerSearch(old) {
     const field = TAG_FIELDS.get(key);
     if (key === 'error') parts.push(`${value === 'true' ? '' : '!'}"derived:outcome":=failed`);
     else if (field) parts.push(`${field}:=${quoted(value)}`);
-    else parts.push(`(${quoted(`span_attr:${key}`)}:=${quoted(value)} or ${quoted(`resource_attr:${key}`)}:=${quoted(value)})`);
+    else parts.push(`(${LEVELS.map((level) => `${quoted(`${level}:${key}`)}:=${quoted(value)}`).join(' or ')})`);
   }
   const params = new URLSearchParams({ q: parts.join(' '), of: 'spans' });
   const [start, end] = [parseTime(old.get('start') ?? ''), parseTime(old.get('end') ?? '')];
