@@ -143,6 +143,8 @@ test('quoted text is text, and so is anything whose left side is no field', () =
     'YWJj==',
     '{"a": {"b": 1}}',
     '{name=ann, id=7}',
+    '{tenant} is missing',
+    'kind:Pod not found',
     '(none)',
     'a or b',
     'c:\\temp (1) | x',

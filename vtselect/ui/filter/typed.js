@@ -16,6 +16,8 @@ const LOGSQL_START =
   /^[!(-]*(\{\s*("?(name|service|\w+_attr:[\w.]+)"?\s*(!?[=~]|(not_)?in\b)|\})|\*\s*(\||$)|options\(|(\w*|"[\w:.]*)\*"?:\S)/;
 /** What a list of comparisons cannot express: a filter function, a group, `or`, or a pipe. */
 const LOGSQL_SYNTAX = /:\w*\(|^[!-]?\(|\sor\s+\S+:\S|\s\|\s/i;
+/** Words without a field are not valid LogsQL for spans: `kind:Pod not found`. */
+const SENTENCE = /^[a-z]+:\w+\s[^:|]*$/;
 
 const IN_QUOTES = /^["'`“„‘‚«](.+)["'`”“’‘»]$/s;
 /** A `*` as in `GET /cart*`, but not as in `SELECT * FROM` or `count(*)`. */
@@ -50,8 +52,8 @@ function isCondition({ key, comparison, value, not, isQuoted, isKnown, condition
   return isKnown || (isWordKey(key) && value !== '' && !not && comparison !== '~' && comparison !== ':');
 }
 
-/** True for JSON and printed maps, which begin with a brace as TraceQL and stream filters do. @param {string} text */
-export const isPastedObject = (text) => /^\{\s*(("[^"]*"|'[^']*'|\w+):\s|"[^"]*":|\w+=[^"'`(,]*,)/.test(text);
+/** True for JSON, printed maps and placeholders, which begin with a brace as TraceQL and stream filters do. @param {string} text */
+export const isPastedObject = (text) => /^\{\s*(("[^"]*"|'[^']*'|\w+):\s|"[^"]*":|(?!true|false)\w+\}|\w+=[^"'`(,]*,)/.test(text);
 
 /**
  * True if the text is passed to the server as it is.
@@ -60,7 +62,7 @@ export const isPastedObject = (text) => /^\{\s*(("[^"]*"|'[^']*'|\w+):\s|"[^"]*"
 export function isLogsQl(text, knownFields, aliases) {
   if (LOGSQL_START.test(text)) return !isPastedObject(text);
   const field = firstField(text);
-  if (isSpanField(field)) return true;
+  if (isSpanField(field)) return !SENTENCE.test(text);
   const isKey =
     namedField(field) !== undefined || aliases?.has(field) || knownFields.some((known) => field !== '' && attributeKey(known) === field);
   return isKey && LOGSQL_SYNTAX.test(text);
