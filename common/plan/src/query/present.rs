@@ -3,7 +3,8 @@
 use super::eval::{attributes, first_value};
 use super::{AttrLevel, Column, EventField, LinkField, SpanField};
 use common_model::span::Span;
-use common_model::value::{AttrValue, Attribute, find, find_path};
+use common_model::value::{AttrValue, Attribute, find_path};
+use hashbrown::HashSet;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -97,8 +98,9 @@ fn is_present(span: &Span, column: &Column) -> bool {
 /// Calls `visit` once for each key that is present, including keys nested in maps.
 pub fn present_keys(attributes: &[Attribute], visit: &mut dyn FnMut(Arc<str>)) {
     let mut nested = Vec::new();
-    for (i, Attribute { key, value }) in attributes.iter().enumerate() {
-        let is_first = attributes.get(..i).is_some_and(|earlier| find(earlier, key).is_none());
+    let mut seen: HashSet<&str> = HashSet::with_capacity(attributes.len());
+    for Attribute { key, value } in attributes {
+        let is_first = seen.insert(&**key);
         if is_first && has_text(value) {
             visit(key.clone());
         }
@@ -109,7 +111,7 @@ pub fn present_keys(attributes: &[Attribute], visit: &mut dyn FnMut(Arc<str>)) {
     nested.sort_unstable();
     nested.dedup();
     for key in nested {
-        if find(attributes, &key).is_none() && find_path(attributes, &key).is_some_and(has_text) {
+        if !seen.contains(key.as_str()) && find_path(attributes, &key).is_some_and(has_text) {
             visit(key.into());
         }
     }

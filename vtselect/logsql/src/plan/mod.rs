@@ -135,42 +135,51 @@ pub fn plan_query<'q>(
         pushed,
         residual,
     } = split_filter(filter);
-    let plan = |shape| QueryPlan {
+    let plan = QueryPlan {
         tenant,
         range,
-        filter: pushed.clone(),
-        shape,
+        filter: pushed,
+        shape: placeholder_shape(),
     };
     if residual.is_none()
         && let Some((first, rest)) = query.pipes.split_first()
         && let Some((source, shape)) = push_down_pipe(first)
     {
         return Ok(PlannedQuery {
-            plan: plan(shape),
+            plan: QueryPlan { shape, ..plan },
             residual: None,
             source,
             pipes: rest,
         });
     }
-    let mut needed = needed_fields(&query.pipes);
+    plan_over_rows(plan, residual, &query.pipes)
+}
+
+/// Plans to run all `pipes` over the rows that `plan` and `residual` match. The shape of `plan` is not used.
+pub fn plan_over_rows(
+    plan: QueryPlan,
+    residual: Option<LogsqlFilter>,
+    pipes: &[Pipe],
+) -> Result<PlannedQuery<'_>, ExecError> {
+    let mut needed = needed_fields(pipes);
     if let Some(residual) = &residual {
         needed.add_filter(residual);
     }
     let layout = RowLayout::new(&needed)?;
     let (order, limit) = match residual {
-        None => order_and_limit(&query.pipes),
+        None => order_and_limit(pipes),
         Some(_) => order_and_limit(&[]),
     };
-    let rows = RowsQuery {
+    let shape = QueryShape::Rows(RowsQuery {
         projection: layout.projection(),
         order,
         limit,
-    };
+    });
     Ok(PlannedQuery {
-        plan: plan(QueryShape::Rows(rows)),
+        plan: QueryPlan { shape, ..plan },
         residual,
         source: PipelineSource::Rows(layout),
-        pipes: &query.pipes,
+        pipes,
     })
 }
 

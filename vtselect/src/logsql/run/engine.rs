@@ -25,7 +25,7 @@ use vtselect_logsql::exec::{
 };
 use vtselect_logsql::fields::{StreamNameCache, add_computed_fields, span_rows};
 use vtselect_logsql::plan::{
-    AggregatePushdown, PipelineSource, PlannedQuery, RowLayout, apply_time_offset, plan_query,
+    AggregatePushdown, PipelineSource, PlannedQuery, RowLayout, apply_time_offset, plan_over_rows, plan_query,
 };
 use vtselect_logsql::value::SECOND;
 use vtselect_runner::query::QuerySession;
@@ -189,6 +189,31 @@ impl LogsqlEngine {
                 self.finish_checks(&mut checks)
             }
         }
+    }
+
+    /// Runs a pipe that counts rows over the spans that `plan` matches, although storage could compute it.
+    pub(super) fn count_over_rows(
+        &self,
+        plan: QueryPlan,
+        pipe: &Pipe,
+        context: &ExecContext,
+        out: &mut RowBlockSink<'_>,
+    ) -> Result<(), ExecError> {
+        let mut planned = plan_over_rows(plan, None, std::slice::from_ref(pipe))?;
+        planned.add_weights(self.limits().sampling_rules())?;
+        let engine = self.with_hints(PlanHints {
+            counts_rows: true,
+            ..self.hints
+        });
+        let input = PipelineInput {
+            engine: &engine,
+            context,
+            planned: &planned,
+            tail: None,
+        };
+        let mut pipeline = LogsqlPipeline::new(planned.pipes, context)?;
+        input.push_through(&mut pipeline, out)?;
+        pipeline.finish(out)
     }
 
     /// Checks a query that counts spans. With remote members, the returned task does so while the query runs.
