@@ -26,6 +26,7 @@ mod jaeger_and_zipkin;
 mod json_schema;
 mod load_balancing;
 mod load_generator;
+mod machine_sizes;
 mod masking;
 mod memory_budget;
 mod memory_limits;

@@ -18,6 +18,7 @@ mod response;
 mod scope;
 mod selection;
 mod stores;
+mod trace_batches;
 mod uncovered;
 mod values;
 

@@ -5,6 +5,7 @@ use super::matching::FilterMatches;
 use super::request::{ErasureCaller, ErasureParams};
 use super::scope::ErasureScope;
 use super::stores::unavailable;
+use super::trace_batches::TraceBatches;
 use super::{EraseApi, ErasureApiError};
 use bytes::Bytes;
 use common_model::date::Date;
@@ -12,13 +13,10 @@ use common_model::erasure::{ErasureList, ErasureTarget, ErasureVerdict, ListedSp
 use common_model::ids::TraceId;
 use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
 use common_plan::contract::{QueryContext, QueryError};
-use common_plan::query::{QueryPlan, RankedTrace};
+use common_plan::query::RankedTrace;
 use common_plan::schedule::maybe_yield;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-
-/// Number of traces held in memory at a time.
-pub(super) const TRACES_PER_BATCH: usize = 512;
 
 /// Whether to collect the affected spans or only count them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -125,9 +123,8 @@ impl EraseApi {
             days: BTreeSet::new(),
             otlp: (mode == SelectionMode::CollectSpans).then(Vec::new),
         };
-        for ids in candidates.traces().chunks(TRACES_PER_BATCH) {
-            let plan = QueryPlan::traces_by_id(caller.tenant, ids.to_vec());
-            let found = session.execute(plan).await?.into_traces()?;
+        let mut batches = TraceBatches::new(caller.tenant, &candidates);
+        while let Some(found) = batches.read_next(&session).await? {
             let candidates = candidates.clone();
             let add = move |limits: &QueryContext| selection.add_traces(&candidates, found, limits).map(|()| selection);
             selection = session.run_on_pool(add).await?;

@@ -5,12 +5,12 @@
 
 use super::request::ErasureCaller;
 use super::scope::ErasureScope;
-use super::selection::TRACES_PER_BATCH;
+use super::trace_batches::TraceBatches;
 use super::{EraseApi, ErasureApiError};
 use crate::matched_values::{ValueConditions, ValueTally};
 use common_model::erasure::{AttributeOwner, ErasureList, ErasureTarget};
 use common_plan::contract::{QueryContext, QueryError};
-use common_plan::query::{Column, QueryPlan, RankedTrace};
+use common_plan::query::{Column, RankedTrace};
 use common_plan::schedule::maybe_yield;
 use common_server::access::Permission;
 use common_server::api::matched_values::MatchedValues;
@@ -70,9 +70,8 @@ impl EraseApi {
             values,
             traces_with_value: 0,
         };
-        for ids in candidates.traces().chunks(TRACES_PER_BATCH) {
-            let plan = QueryPlan::traces_by_id(caller.tenant, ids.to_vec());
-            let found = session.execute(plan).await?.into_traces()?;
+        let mut batches = TraceBatches::new(caller.tenant, candidates);
+        while let Some(found) = batches.read_next(&session).await? {
             let add = move |_: &QueryContext| tally.add_traces(&found).map(|()| tally);
             tally = session.run_on_pool(add).await?;
         }

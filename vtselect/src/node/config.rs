@@ -51,7 +51,7 @@ pub struct SelectNodeConfig {
     pub cluster_zone: String,
     #[command(flatten, next_help_heading = "Queries")]
     pub select: SelectConfig,
-    /// Number of threads that execute queries. 0: one per CPU
+    /// Number of threads that execute queries. 0: one per CPU, but at most one per 32 MiB of --memory.allowedBytes
     #[arg(
         long = "search.queryThreads",
         default_value_t = 0,

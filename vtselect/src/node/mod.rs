@@ -60,10 +60,11 @@ async fn run(mut config: SelectNodeConfig, flags: EffectiveFlags, metrics: Metri
     node.service
         .protect_queries(&config.query_token, &query_listeners, DefaultQueryToken::Derived)?;
     node.service.change_limits(|limits| config.connection_age.apply(limits));
-    let pool = match config.search_query_threads {
-        0 => QueryThreadPool::on_all_cpus("vt-query")?,
-        threads => QueryThreadPool::new("vt-query", threads)?,
+    let threads = match config.search_query_threads {
+        0 => config.select.memory_budget.query_threads(),
+        threads => threads,
     };
+    let pool = QueryThreadPool::new("vt-query", threads)?;
     let threshold = config.search_slow_node_threshold.as_duration();
     let source = ClusterSource::with_slow_node_threshold(node.view(), threshold);
     let source = Arc::new(OptionalClusterSource {

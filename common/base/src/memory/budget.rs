@@ -120,6 +120,15 @@ impl MemoryBudget {
         (self.allowed.as_usize() / ByteSize::mib(128).as_usize()).max(1)
     }
 
+    /// Returns the default number of query threads. Each needs buffers that no query accounts for.
+    pub fn query_threads(self) -> usize {
+        self.query_threads_with(std::thread::available_parallelism().map_or(1, usize::from))
+    }
+
+    fn query_threads_with(self, cpus: usize) -> usize {
+        cpus.min(self.allowed.as_usize() / ByteSize::mib(32).as_usize()).max(1)
+    }
+
     /// Returns the size of the largest request that the process can store in one piece. Until its spans are in a block,
     /// it exists in about five forms.
     pub fn largest_request(self) -> ByteSize {
@@ -160,6 +169,14 @@ mod tests {
         let shares = consumers.map(|consumer| budget.share(consumer).bytes());
         assert!(!shares.contains(&0), "{shares:?}");
         assert!(shares.iter().sum::<u64>() < 128 << 20, "{shares:?}");
+    }
+
+    #[test]
+    fn little_memory_limits_the_threads_of_many_cpus() {
+        let threads =
+            |allowed| [1, 16, 64].map(|cpus| MemoryBudget::new(allowed, ProcessRole::Storage).query_threads_with(cpus));
+        assert_eq!(threads(ByteSize::mib(512)), [1, 16, 16]);
+        assert_eq!(threads(ByteSize::gib(64)), [1, 16, 64]);
     }
 
     #[test]

@@ -14,12 +14,16 @@
 //! - Account working memory, other than the result, with [`reserve_memory`]. It is released at the end of each
 //!   [`with_memory_scope`]. Under memory pressure, a query that has grown waits for older ones in [`reserve_memory`]
 //!   and [`maybe_yield`].
+//! - Run parallel tasks in a [`TaskGroup`], which makes them wait for each other instead of exceeding the memory limit
+//!   together. A task that reserves much memory through its context calls [`wait_for_room`] first.
 //! - Wrap anything that blocks (on a channel, another thread or a client) in [`while_blocked`], which frees the
 //!   thread's concurrency slot for other queries.
 
 mod pool;
 mod queue;
+mod task_group;
 mod work;
 
 pub use pool::{PoolThrottle, QueryThreadPool};
-pub use work::{maybe_yield, reserve_memory, while_blocked, with_memory_scope};
+pub use task_group::TaskGroup;
+pub use work::{maybe_yield, reserve_memory, wait_for_room, while_blocked, with_memory_scope};

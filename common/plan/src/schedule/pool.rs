@@ -96,15 +96,7 @@ impl QueryThreadPool {
         Ok(pool)
     }
 
-    /// Like [`Self::new`], with one thread per CPU.
-    ///
-    /// # Errors
-    /// Fails if a thread cannot be spawned.
-    pub fn on_all_cpus(name: &str) -> std::io::Result<Self> {
-        Self::new(name, cpus())
-    }
-
-    /// Like [`Self::on_all_cpus`], but throttled, for low-priority queries.
+    /// Like [`Self::new`] with one thread per CPU, but throttled, for low-priority queries.
     ///
     /// # Errors
     /// Fails if a thread cannot be spawned.

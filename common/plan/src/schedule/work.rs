@@ -3,6 +3,7 @@
 
 use super::pool::{QueryThreadPoolInner, ScheduledAction};
 use super::queue::{self, SchedulableTask};
+use super::task_group::GroupMember;
 use crate::contract::{QueryContext, QueryError, QueryWaitReason};
 use common_model::ids::TenantId;
 use rustix::time::{ClockId, clock_gettime};
@@ -40,6 +41,7 @@ pub fn maybe_yield() -> Result<(), QueryError> {
 pub fn reserve_memory(bytes: usize, activity: &'static str) -> Result<(), QueryError> {
     CURRENT_TASK.with_borrow_mut(|task| match task {
         Some(task) => {
+            task.wait_for_room(bytes)?;
             // A rejected reservation is accounted too, until it is released.
             task.reserved += bytes;
             task.owner.context.reserve(bytes, activity)?;
@@ -47,6 +49,43 @@ pub fn reserve_memory(bytes: usize, activity: &'static str) -> Result<(), QueryE
         }
         None => Ok(()),
     })
+}
+
+/// Blocks until the other tasks of the calling [`TaskGroup`](super::TaskGroup) leave room for `bytes`, on top of what
+/// this task has from [`reserve_memory`]. It reserves nothing. No lock may be held.
+///
+/// # Errors
+/// Fails if the query ends while it waits. Never waits outside of a group.
+pub fn wait_for_room(bytes: usize) -> Result<(), QueryError> {
+    CURRENT_TASK.with_borrow_mut(|task| match task {
+        Some(task) => task.wait_for_room(bytes),
+        None => Ok(()),
+    })
+}
+
+/// Runs `work` as a task of a group. A task may have a group of its own, which replaces the outer one meanwhile.
+pub(super) fn run_as_member<T>(member: GroupMember, work: impl FnOnce() -> T) -> T {
+    let outer = CURRENT_TASK.with_borrow_mut(|task| {
+        let task = task.as_mut()?;
+        task.membership.replace(Membership {
+            member,
+            reserved_before: task.reserved,
+        })
+    });
+    let outcome = work();
+    CURRENT_TASK.with_borrow_mut(|task| {
+        if let Some(task) = task {
+            task.membership = outer;
+        }
+    });
+    outcome
+}
+
+/// The place of a thread in a group of tasks.
+struct Membership {
+    member: GroupMember,
+    /// What the thread had reserved before the task began.
+    reserved_before: usize,
 }
 
 /// Runs `work`, and then releases the memory that it reserved with [`reserve_memory`]. The returned value must be
@@ -142,6 +181,7 @@ struct RunningQueryTask {
     charged: Duration,
     /// Number of bytes reserved with [`reserve_memory`].
     reserved: usize,
+    membership: Option<Membership>,
 }
 
 /// Runs `job` on the calling thread on behalf of `owner`.
@@ -156,6 +196,7 @@ pub(super) fn run_job(pool: &Arc<QueryThreadPoolInner>, owner: QueryJobOwner, jo
         slice_end: Instant::now(),
         charged: thread_cpu_time(),
         reserved: 0,
+        membership: None,
     };
     task.begin_slice();
     CURRENT_TASK.set(Some(task));
@@ -220,6 +261,23 @@ impl RunningQueryTask {
         self.owner.is_rejected = outcome.is_err();
         self.acquire_slot();
         self.owner.is_rejected = false;
+        outcome
+    }
+
+    /// Frees the concurrency slot for as long as the other tasks of the group leave no room for `additional` bytes.
+    fn wait_for_room(&mut self, additional: usize) -> Result<(), QueryError> {
+        let Some(membership) = self.membership.take() else {
+            return Ok(());
+        };
+        let held = self.reserved.saturating_sub(membership.reserved_before);
+        let bytes = held.saturating_add(additional);
+        let mut outcome = Ok(());
+        if !membership.member.try_grow(bytes, additional) {
+            self.release_slot();
+            outcome = membership.member.wait_to_grow(bytes, additional);
+            self.acquire_slot();
+        }
+        self.membership = Some(membership);
         outcome
     }
 

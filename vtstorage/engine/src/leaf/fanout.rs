@@ -1,9 +1,11 @@
 //! Runs the tasks of one query in parallel on the query pool. The calling thread runs tasks too, so the query makes
 //! progress even when all other threads are busy; threads that become free join as helpers. Each thread yields to other
 //! queries between tasks, and a long task must also yield by itself ([`common_plan::schedule`]).
+//!
+//! The query's memory limit decides how many tasks run at once ([`TaskGroup`]).
 
 use super::query::LeafQuery;
-use common_plan::schedule::{QueryThreadPool, maybe_yield, while_blocked, with_memory_scope};
+use common_plan::schedule::{QueryThreadPool, TaskGroup, maybe_yield, while_blocked};
 use parking_lot::{Condvar, Mutex};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -16,6 +18,7 @@ type FanOutTask = dyn Fn(usize) -> Result<ControlFlow<()>, StorageError> + Send 
 struct FanOutState {
     /// Cleared at the end, because the closure's captures must not outlive the `for_each` call.
     work: Mutex<Option<Arc<FanOutTask>>>,
+    group: Arc<TaskGroup>,
     task_count: usize,
     next_index: AtomicUsize,
     stopped: AtomicBool,
@@ -41,13 +44,14 @@ pub(super) fn for_each(
     let work: Arc<FanOutTask> = Arc::new(work);
     let shared = Arc::new(FanOutState {
         work: Mutex::new(Some(work.clone())),
+        group: TaskGroup::for_current_query(),
         task_count,
         next_index: AtomicUsize::new(0),
         stopped: AtomicBool::new(false),
         helpers: Mutex::default(),
         helper_finished: Condvar::new(),
     });
-    for _ in 1..threads.min(task_count) {
+    for _ in 1..threads.min(task_count).min(shared.group.max_threads()) {
         let shared = shared.clone();
         pool.spawn_helper(move || shared.run_helper());
     }
@@ -55,7 +59,8 @@ pub(super) fn for_each(
     shared.work.lock().take();
     match shared.join_helpers() {
         Some(error) => Err(error),
-        None => outcome,
+        // The query may have ended during the last task, or there was none.
+        None => outcome.and_then(|()| Ok(maybe_yield()?)),
     }
 }
 
@@ -142,25 +147,31 @@ impl FanOutState {
     }
 
     fn run_tasks(&self, work: &FanOutTask) -> Result<(), StorageError> {
-        while !self.stopped.load(Ordering::Relaxed) {
-            if let Err(error) = maybe_yield() {
-                self.stopped.store(true, Ordering::Relaxed);
-                return Err(error.into());
-            }
-            let index = self.next_index.fetch_add(1, Ordering::Relaxed);
-            if index >= self.task_count {
-                break;
-            }
-            match with_memory_scope(|| work(index)) {
-                Ok(ControlFlow::Continue(())) => {}
-                Ok(ControlFlow::Break(())) => self.stopped.store(true, Ordering::Relaxed),
-                Err(error) => {
-                    self.stopped.store(true, Ordering::Relaxed);
-                    return Err(error);
-                }
-            }
+        while self.has_tasks() {
+            let outcome = maybe_yield().and_then(|()| self.group.run(|| self.run_next_task(work)));
+            outcome.inspect_err(|_| self.stopped.store(true, Ordering::Relaxed))??;
         }
         Ok(())
+    }
+
+    fn has_tasks(&self) -> bool {
+        !self.stopped.load(Ordering::Relaxed) && self.next_index.load(Ordering::Relaxed) < self.task_count
+    }
+
+    /// Picks the task only now, because the others may have finished the work while this thread waited for room.
+    fn run_next_task(&self, work: &FanOutTask) -> Result<(), StorageError> {
+        if self.stopped.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let index = self.next_index.fetch_add(1, Ordering::Relaxed);
+        if index >= self.task_count {
+            return Ok(());
+        }
+        let outcome = work(index);
+        if !matches!(outcome, Ok(ControlFlow::Continue(()))) {
+            self.stopped.store(true, Ordering::Relaxed);
+        }
+        outcome.map(drop)
     }
 }
 
@@ -169,7 +180,9 @@ mod tests {
     use super::*;
     use common_model::ids::TenantId;
     use common_plan::contract::QueryContext;
+    use common_plan::schedule::reserve_memory;
     use std::sync::mpsc;
+    use std::time::Duration;
 
     /// Runs `for_each` on a dedicated pool.
     fn run(
@@ -177,10 +190,19 @@ mod tests {
         task_count: usize,
         work: impl Fn(usize) -> Result<ControlFlow<()>, StorageError> + Send + Sync + 'static,
     ) -> Result<(), StorageError> {
+        run_query(&QueryContext::unlimited(), threads, task_count, work)
+    }
+
+    fn run_query(
+        context: &QueryContext,
+        threads: usize,
+        task_count: usize,
+        work: impl Fn(usize) -> Result<ControlFlow<()>, StorageError> + Send + Sync + 'static,
+    ) -> Result<(), StorageError> {
         let pool = Arc::new(QueryThreadPool::new("test", threads).unwrap());
         let (sender, receiver) = mpsc::channel();
         let inner = pool.clone();
-        pool.spawn(TenantId::default(), &QueryContext::unlimited(), move || {
+        pool.spawn(TenantId::default(), context, move || {
             sender
                 .send(for_each(&inner, inner.threads(), task_count, work))
                 .unwrap()
@@ -223,6 +245,36 @@ mod tests {
         });
         assert!(matches!(failed, Err(StorageError::Corrupt { .. })));
         assert!(started.load(Ordering::Relaxed) <= 5 + 2);
+    }
+
+    const MIB: usize = 1 << 20;
+
+    #[test]
+    fn tasks_that_fit_into_memory_one_by_one_succeed_on_any_number_of_threads() {
+        for threads in [2, 16, 64] {
+            let context = QueryContext::new(Duration::from_secs(600), 52 * MIB);
+            run_query(&context, threads, 200, |_| {
+                for _ in 0..8 {
+                    reserve_memory(5 * MIB, "reading a page")?;
+                    std::thread::yield_now();
+                }
+                Ok(ControlFlow::Continue(()))
+            })
+            .unwrap();
+            assert_eq!(context.memory_used(), 0);
+        }
+    }
+
+    #[test]
+    fn large_tasks_run_at_the_same_time_if_the_memory_limit_allows_it() {
+        let context = QueryContext::new(Duration::from_secs(600), 512 * MIB);
+        let barrier = std::sync::Barrier::new(4);
+        run_query(&context, 4, 4, move |_| {
+            reserve_memory(40 * MIB, "reading a block")?;
+            barrier.wait();
+            Ok(ControlFlow::Continue(()))
+        })
+        .unwrap();
     }
 
     #[test]

@@ -11,16 +11,17 @@ mod top_k;
 
 use super::fanout;
 use super::query::LeafQuery;
-use super::stream::LeafResultSender;
+use super::stream::{LeafResultSender, max_queued_bytes};
 use crate::store::ArrivalKey;
-use common_plan::query::{QueryResult, RowOrder, RowProjection, RowsQuery};
-use common_plan::schedule::maybe_yield;
+use common_plan::contract::QueryContext;
+use common_plan::query::{QueryResult, ResultRowBatch, RowOrder, RowProjection, RowsQuery};
+use common_plan::schedule::{maybe_yield, wait_for_room, with_memory_scope};
+use materialize::LoadedProjection;
 pub(super) use source::{ScanSource, SourceReader};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::rows::{RowSet, RowSource};
 
 /// Sends the rows that match the plan. Always sends at least one part, to report the scan statistics.
 pub(super) fn send_rows(
@@ -156,16 +157,35 @@ impl RowResultProducer {
 
     /// Sends rows of one source, split into result parts.
     fn send(&self, reader: &mut SourceReader<'_, '_>, rows: &[u32]) -> Result<(), StorageError> {
-        let size = match self.projection {
-            RowProjection::Spans => SPANS_PER_PART,
-            RowProjection::Columns(_) => ROWS_PER_PART,
-        };
-        for rows in rows.chunks(size) {
+        let mut size = PartSize::new(&self.query.context);
+        match &self.projection {
+            RowProjection::Spans => self.send_parts(rows, SPANS_PER_PART, &mut size, |rows| {
+                materialize::read_spans(reader, rows)
+            }),
+            RowProjection::Columns(columns) => rows.chunks(ROWS_PER_PART).try_for_each(|rows| {
+                with_memory_scope(|| {
+                    let loaded = LoadedProjection::load(reader.source(), columns, rows)?;
+                    self.send_parts(rows, ROWS_PER_PART, &mut size, |rows| Ok(loaded.materialize(rows)))
+                })
+            }),
+        }
+    }
+
+    /// Sends `rows` in parts of up to `max_rows`. `build` returns a part and its size in bytes.
+    fn send_parts(
+        &self,
+        mut rows: &[u32],
+        max_rows: usize,
+        size: &mut PartSize,
+        mut build: impl FnMut(&[u32]) -> Result<(ResultRowBatch, usize), StorageError>,
+    ) -> Result<(), StorageError> {
+        while !rows.is_empty() {
             maybe_yield()?;
-            let (part, bytes) = match &self.projection {
-                RowProjection::Spans => materialize::read_spans(reader, rows)?,
-                RowProjection::Columns(columns) => materialize::read_columns(reader.source(), columns, rows)?,
-            };
+            let (next, rest) = rows.split_at(size.rows.min(max_rows).min(rows.len()));
+            rows = rest;
+            let (part, bytes) = build(next)?;
+            size.adjust(next.len(), bytes);
+            wait_for_room(bytes)?;
             self.query.context.reserve(bytes, "building rows")?;
             let parts = vec![part];
             let stats = self.query.take_stats();
@@ -181,9 +201,29 @@ const SPANS_PER_PART: usize = 256;
 /// Part size for column projections: large enough to amortize reading a dictionary.
 const ROWS_PER_PART: usize = 8_192;
 
-/// Converts row numbers to a row set.
-fn to_row_set(source: &dyn RowSource, rows: &[u32]) -> RowSet {
-    let mut set = RowSet::empty(source.row_count());
-    rows.iter().for_each(|row| set.insert(*row));
-    set
+/// The number of rows in the next part of a source. A row may hold long strings or thousands of events, so the first
+/// part is small, and each part sizes the next one.
+struct PartSize {
+    rows: usize,
+    target_bytes: usize,
+}
+
+impl PartSize {
+    const FIRST_ROWS: usize = 32;
+
+    /// A few rows say little about many.
+    const MAX_GROWTH_FACTOR: usize = 16;
+
+    fn new(context: &QueryContext) -> Self {
+        Self {
+            rows: Self::FIRST_ROWS,
+            // Several parts fit into the queue.
+            target_bytes: max_queued_bytes(context) / 4,
+        }
+    }
+
+    fn adjust(&mut self, part_rows: usize, part_bytes: usize) {
+        let fitting_rows = self.target_bytes / (part_bytes / part_rows).max(1);
+        self.rows = fitting_rows.clamp(1, self.rows * Self::MAX_GROWTH_FACTOR);
+    }
 }

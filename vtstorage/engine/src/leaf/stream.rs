@@ -39,8 +39,13 @@ pub(super) struct LeafResultSender {
 /// Maximum number of queued parts.
 const MAX_QUEUED_PARTS: usize = 64;
 
-/// Maximum total size of the queued parts. A single part may exceed it.
+const MIN_QUEUED_BYTES: usize = 1 << 20;
 const MAX_QUEUED_BYTES: usize = 16 << 20;
+
+/// Returns the maximum total size of the queued parts. A single part may exceed it.
+pub(super) fn max_queued_bytes(context: &QueryContext) -> usize {
+    (context.memory_limit() / 8).clamp(MIN_QUEUED_BYTES, MAX_QUEUED_BYTES)
+}
 
 /// Polling interval of a sender while the queue is full.
 const SEND_RETRY_INTERVAL: Duration = Duration::from_millis(2);
@@ -128,7 +133,7 @@ impl LeafResultSender {
     fn try_admit(&self, bytes: usize) -> bool {
         let add_if_fits = |queued_bytes: usize| {
             let total = queued_bytes.saturating_add(bytes);
-            (queued_bytes == 0 || bytes == 0 || total <= MAX_QUEUED_BYTES).then_some(total)
+            (queued_bytes == 0 || bytes == 0 || total <= max_queued_bytes(&self.context)).then_some(total)
         };
         self.queued_bytes
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add_if_fits)

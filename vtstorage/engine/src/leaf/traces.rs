@@ -15,7 +15,7 @@ use common_model::ids::TraceId;
 use common_model::invariant::DebugUnwrap;
 use common_model::otlp::ResourceCache;
 use common_model::span::{Span, Trace};
-use common_plan::schedule::maybe_yield;
+use common_plan::schedule::{maybe_yield, wait_for_room};
 use hashbrown::HashMap;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -130,6 +130,7 @@ fn send_parts(
     let shared = query.clone();
     fanout::map_in_parallel(query, (0..encoder.part_count()).collect(), move |part| {
         let encoded = encoder.encode_part(part, shared.take_stats())?;
+        wait_for_room(encoded.len())?;
         shared.context.reserve(encoded.len(), "reading traces")?;
         Ok(sender.send_encoded(encoded)?)
     })?;

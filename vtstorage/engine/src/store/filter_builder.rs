@@ -9,7 +9,7 @@ use crate::store::control::signal::WorkerSignal;
 use crate::store::disk::group_filters::{PartitionFilters, StoredFilter};
 use crate::store::disk_monitor::DiskMonitor;
 use crate::store::memory::view::PartitionView;
-use crate::store::policy::merge_plan::{self, BLOCK_ROWS};
+use crate::store::policy::merge_plan::{BLOCK_ROWS, BlockCapacity};
 use common_model::date::Date;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ const MIN_SPARE_BYTES: u64 = 64 << 20;
 
 /// When filters are built and merged.
 struct BuildPolicy {
-    /// Blocks of a lower [weight](merge_plan::weight) are likely to be merged. Their filters stay separate, because
+    /// Blocks of a lower [weight](BlockCapacity::weight) are likely to be merged. Their filters stay separate, because
     /// replacing a block deletes its whole filter.
     min_large_weight: u32,
     /// The interval at which small blocks, and those that have lost their filter to a rewrite, are covered. Many of
@@ -77,16 +77,18 @@ impl Round<'_> {
 pub(crate) struct FilterBuilder {
     blocks: Arc<BlockSet>,
     disk: Arc<DiskMonitor>,
+    capacity: BlockCapacity,
     /// Held during a round. No other thread needs it.
     coverage: Mutex<BTreeMap<Date, Coverage>>,
     signal: WorkerSignal,
 }
 
 impl FilterBuilder {
-    pub(crate) fn new(blocks: Arc<BlockSet>, disk: Arc<DiskMonitor>) -> Self {
+    pub(crate) fn new(blocks: Arc<BlockSet>, disk: Arc<DiskMonitor>, capacity: BlockCapacity) -> Self {
         Self {
             blocks,
             disk,
+            capacity,
             coverage: Mutex::default(),
             signal: WorkerSignal::default(),
         }
@@ -150,7 +152,9 @@ impl FilterBuilder {
         let filters = self.blocks.group_filters().partition(day)?;
         let Some(view) = self.view_of(day) else { return Ok(()) };
         let uncovered = view.blocks.iter().filter(|block| filters.find(block.id).is_none());
-        let uncovered: Vec<(BlockId, u32)> = uncovered.map(|block| (block.id, weight(block))).collect();
+        let uncovered: Vec<(BlockId, u32)> = uncovered
+            .map(|block| (block.id, weight(block, self.capacity)))
+            .collect();
         let previous = std::mem::replace(state, Coverage::Complete(Arc::downgrade(&view)));
         drop(view);
         if uncovered.is_empty() {
@@ -270,10 +274,10 @@ impl FilterBuilder {
     }
 }
 
-fn weight(block: &StoredBlock) -> u32 {
+fn weight(block: &StoredBlock, capacity: BlockCapacity) -> u32 {
     let summary = &block.summary;
     let bytes = u32::try_from(summary.bytes).unwrap_or(u32::MAX);
-    merge_plan::weight(summary.rows, bytes, summary.pooled_bytes)
+    capacity.weight(summary.rows, bytes, summary.pooled_bytes)
 }
 
 /// If a level has `width` filters, returns as many of them as fit into memory, oldest first. Otherwise returns none.

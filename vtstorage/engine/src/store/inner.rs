@@ -46,7 +46,7 @@ use crate::store::memory::heads::{HeadLimits, HeadManager};
 use crate::store::memory::view::{PartitionMap, StoreView};
 use crate::store::policy::eviction::EvictionPlanner;
 use crate::store::policy::limits::{DiskLimitState, PendingLimitDetails};
-use crate::store::policy::merge_plan::BLOCK_ROWS;
+use crate::store::policy::merge_plan::{BLOCK_ROWS, BlockCapacity};
 use crate::store::policy::variants::VariantSelector;
 use crate::store::reclaim::SpaceReclaimer;
 use crate::store::rewrite::BlockRewriter;
@@ -131,7 +131,8 @@ impl StoreInner {
             recovered.partitions,
         ));
         let flushes = Arc::new(FlushControl::new(recovered.flushed));
-        let merges = Arc::new(MergeControl::new(rollups.clone()));
+        let block_capacity = BlockCapacity::new(context.config.memory_budget);
+        let merges = Arc::new(MergeControl::new(rollups.clone(), block_capacity));
         let erasures = Arc::new(ErasureControl::default());
         let variants = Arc::new(VariantControl::default());
         let retention_floor = Arc::new(RetentionFloor::default());
@@ -228,7 +229,7 @@ impl StoreInner {
         );
         Self {
             rocks: context.rocks.clone(),
-            filter_builder: FilterBuilder::new(blocks.clone(), disk.clone()),
+            filter_builder: FilterBuilder::new(blocks.clone(), disk.clone(), block_capacity),
             adjacency_builder: AdjacencyBuilder::new(context.rocks.clone(), blocks.clone(), disk.clone()),
             context,
             heads,

@@ -5,7 +5,7 @@
 use crate::store::blocks::{BlockSet, BlockSources};
 use crate::store::control::background;
 use crate::store::control::context::StoreContext;
-use crate::store::control::merges::{MergeControl, MergeTask, forced_tasks};
+use crate::store::control::merges::{MergeControl, MergeTask};
 use crate::store::corruption::Scrubber;
 use crate::store::disk::families;
 use crate::store::disk::partition::Partition;
@@ -152,7 +152,9 @@ impl Merger {
         } else {
             Err(StorageError::NoSpaceToMerge)
         };
-        let tasks = outcome.as_ref().map(|()| forced_tasks(&self.heads.partitions()));
+        let tasks = outcome
+            .as_ref()
+            .map(|()| self.merges.forced_tasks(&self.heads.partitions()));
         for task in tasks.unwrap_or_default() {
             self.merges.begin_task(&task);
             outcome = outcome.and(self.run_task(&task));

@@ -56,8 +56,7 @@ impl StringList {
         self.bytes.len() + 4 * self.ends.len()
     }
 
-    /// Charges the growth since the list had `previous_bytes` to the current query's memory budget. The growth is
-    /// charged twice, to cover derived data such as group keys.
+    /// Charges the growth since the list had `previous_bytes` to the current query's memory budget.
     ///
     /// Call this while the strings are being read: by the time all are loaded, other threads have allocated theirs too.
     /// Short strings are not charged, because a block has few rows, so a query that reads only short strings is never
@@ -69,7 +68,7 @@ impl StringList {
         let chargeable = |bytes: usize| bytes.saturating_sub(UNACCOUNTED_BYTES);
         match chargeable(self.memory_bytes()).saturating_sub(chargeable(previous_bytes)) {
             0 => Ok(()),
-            growth => reserve_memory(2 * growth, "reading strings"),
+            growth => reserve_memory(growth, "reading strings"),
         }
     }
 

@@ -5,7 +5,7 @@ use super::prepared::PreparedAggregation;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::states::{State, StateList, StateMut, Uniq};
 use common_plan::query::{AggregateGroups, exceeds_soft_limit};
-use common_plan::schedule::maybe_yield;
+use common_plan::schedule::{maybe_yield, wait_for_room};
 use vtstorage_disk::error::StorageError;
 
 /// The groups that one thread has seen, with their states.
@@ -121,6 +121,7 @@ impl GroupAccumulator {
             self.compacted_heap_bytes = self.heap_bytes;
         }
         let bytes = self.memory_bytes();
+        wait_for_room(bytes.saturating_sub(self.reserved_bytes))?;
         let previous_bytes = std::mem::replace(&mut self.reserved_bytes, bytes);
         match bytes.checked_sub(previous_bytes) {
             Some(additional) => context.reserve(additional, "grouping spans")?,

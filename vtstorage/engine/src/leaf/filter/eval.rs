@@ -5,6 +5,7 @@ use super::value::ValuePredicate;
 use super::{ColumnReuse, RowFilterNode, select};
 use common_model::ids::TenantId;
 use common_plan::query::{Column, SpanField, trace_sample};
+use common_plan::schedule::with_memory_scope;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::rows::{LoadedColumn, RowSet, RowSource};
 
@@ -88,12 +89,16 @@ impl RowFilterEvaluator<'_, '_> {
         if let Some(loaded) = self.reuse.get(&predicate.column, &candidates) {
             return Ok(select_loaded(predicate, loaded, candidates));
         }
-        let loaded = self.source.load(&predicate.column, &candidates)?;
-        let loaded_for = self.reuse.is_requested(&predicate.column).then(|| candidates.clone());
-        let matching = select_loaded(predicate, loaded.as_ref(), candidates);
-        if let Some(rows) = loaded_for {
-            self.reuse.save(&predicate.column, rows, loaded);
+        if !self.reuse.is_requested(&predicate.column) {
+            // The column is freed at once, so a later condition on it is not charged in addition.
+            return with_memory_scope(|| {
+                let loaded = self.source.load(&predicate.column, &candidates)?;
+                Ok(select_loaded(predicate, loaded.as_ref(), candidates))
+            });
         }
+        let loaded = self.source.load(&predicate.column, &candidates)?;
+        let matching = select_loaded(predicate, loaded.as_ref(), candidates.clone());
+        self.reuse.save(&predicate.column, candidates, loaded);
         Ok(matching)
     }
 }

@@ -12,6 +12,7 @@ use common_model::span::SpanKind;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::graph::DATABASE_SYSTEM_KEYS;
 use common_plan::query::{Column, SpanField};
+use common_plan::schedule::wait_for_room;
 use hashbrown::HashMap;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -153,7 +154,9 @@ fn balances_in_block(
 /// Returns the reservation for the relations of so many spans, or `None` if they do not fit into memory.
 fn reserve_spans(query: &LeafQuery, spans: usize) -> Result<Option<QueryContext>, StorageError> {
     let memory = query.context.scoped();
-    match memory.reserve(2 * spans * size_of::<SpanRelations>(), MEMORY_PURPOSE) {
+    let bytes = 2 * spans * size_of::<SpanRelations>();
+    wait_for_room(bytes)?;
+    match memory.reserve(bytes, MEMORY_PURPOSE) {
         Err(QueryError::OverBudget { .. }) => return Ok(None),
         reserved => reserved?,
     }

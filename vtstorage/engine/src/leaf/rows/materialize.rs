@@ -1,7 +1,6 @@
 //! Builds result batches from rows.
 
 use super::source::SourceReader;
-use super::to_row_set;
 use common_model::invariant::DebugUnwrap;
 use common_model::value::AttrValue;
 use common_plan::query::{Column, ColumnRows, ResultRowBatch, RowValues};
@@ -25,20 +24,47 @@ pub(super) fn read_columns(
     columns: &[Column],
     rows: &[u32],
 ) -> Result<(ResultRowBatch, usize), StorageError> {
-    let selection = to_row_set(source, rows);
-    let mut values = Vec::with_capacity(columns.len());
-    for column in columns {
-        values.push(match source.load(column, &selection)? {
-            None => RowValues::Values(vec![None; rows.len()]),
-            Some(loaded) => row_values(&loaded, &selection),
-        });
+    Ok(LoadedProjection::load(source, columns, rows)?.materialize(rows))
+}
+
+/// Columns that are loaded once for several result parts.
+pub(super) struct LoadedProjection {
+    row_count: u32,
+    columns: Vec<Option<LoadedColumn>>,
+}
+
+impl LoadedProjection {
+    pub(super) fn load(source: &mut dyn RowSource, columns: &[Column], rows: &[u32]) -> Result<Self, StorageError> {
+        let row_count = source.row_count();
+        let selection = to_row_set(row_count, rows);
+        let loaded = columns.iter().map(|column| source.load(column, &selection));
+        Ok(Self {
+            row_count,
+            columns: loaded.collect::<Result<_, _>>()?,
+        })
     }
-    let bytes = values.iter().map(RowValues::memory_bytes).sum();
-    let part = ColumnRows {
-        len: rows.len(),
-        columns: values,
-    };
-    Ok((ResultRowBatch::Columns(part), bytes))
+
+    /// Like [`read_columns`], for some of the loaded rows.
+    pub(super) fn materialize(&self, rows: &[u32]) -> (ResultRowBatch, usize) {
+        let selection = to_row_set(self.row_count, rows);
+        let values_of = |column: &Option<LoadedColumn>| match column {
+            None => RowValues::Values(vec![None; rows.len()]),
+            Some(loaded) => row_values(loaded, &selection),
+        };
+        let columns: Vec<RowValues> = self.columns.iter().map(values_of).collect();
+        let bytes = columns.iter().map(RowValues::memory_bytes).sum();
+        let part = ColumnRows {
+            len: rows.len(),
+            columns,
+        };
+        (ResultRowBatch::Columns(part), bytes)
+    }
+}
+
+fn to_row_set(row_count: u32, rows: &[u32]) -> RowSet {
+    let mut set = RowSet::empty(row_count);
+    rows.iter().for_each(|row| set.insert(*row));
+    set
 }
 
 fn row_values(loaded: &LoadedColumn, selection: &RowSet) -> RowValues {

@@ -10,9 +10,9 @@ use crate::leaf::fanout;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::rows::ScanSource;
 use common_model::ids::TraceId;
-use common_plan::contract::QueryContext;
+use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::traces::{CompiledTraceQuery, TraceSpanTable, TraceSpans};
-use common_plan::schedule::maybe_yield;
+use common_plan::schedule::{maybe_yield, wait_for_room};
 use parking_lot::Mutex;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -22,6 +22,9 @@ use vtstorage_disk::error::StorageError;
 /// batches are expensive.
 const MIN_TRACES_PER_BATCH: usize = 1 << 10;
 const MAX_TRACES_PER_BATCH: usize = 1 << 13;
+
+/// A smaller batch that exceeds the memory limit fails the query, because each retry reads its blocks again.
+const MIN_TRACES_TO_RETRY: usize = 32;
 
 /// Within these bounds each thread gets this many batches, so that only a fraction of all spans is in memory at a time.
 const BATCHES_PER_THREAD: usize = 4;
@@ -88,17 +91,27 @@ impl<T, L: Fn(&CompiledTraceQuery, TraceId, &TraceSpans<'_>) -> Result<Option<T>
             budget.piece_spans.min(MAX_SPANS_PER_BATCH)
         });
         if span_count > max_spans && traces.len() > 1 {
-            let (first, second) = traces.split_at(traces.len() / 2);
-            self.run_batch(first)?;
-            return self.run_batch(second);
+            return self.run_halves(traces);
         }
         if let (Some(budget), [trace]) = (budget, traces)
             && span_count > budget.whole_spans
         {
             return self.run_pieces(*trace, &located, budget);
         }
-        let (table, _memory) = self.load_table(&located, &TraceRows::default())?;
-        self.visit_traces(&table)
+        match self.load_table(&located, &TraceRows::default()) {
+            Ok((table, _memory)) => self.visit_traces(&table),
+            // The size of strings is known only after they are read.
+            Err(StorageError::Query(QueryError::OverBudget { .. })) if traces.len() >= MIN_TRACES_TO_RETRY => {
+                self.run_halves(traces)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn run_halves(&self, traces: &[u32]) -> Result<(), StorageError> {
+        let (first, second) = traces.split_at(traces.len() / 2);
+        self.run_batch(first)?;
+        self.run_batch(second)
     }
 
     /// Loads and visits one trace piece by piece.
@@ -135,16 +148,17 @@ impl<T, L: Fn(&CompiledTraceQuery, TraceId, &TraceSpans<'_>) -> Result<Option<T>
     ) -> Result<(TraceSpanTable, QueryContext), StorageError> {
         let memory = self.query.context.scoped();
         // Each span also needs an index in the sort order.
-        memory.reserve(
-            rows.span_count() * (TraceSpanTable::SPAN_BYTES + size_of::<u32>()),
-            MEMORY_PURPOSE,
-        )?;
+        let span_bytes = rows.span_count() * (TraceSpanTable::SPAN_BYTES + size_of::<u32>());
+        wait_for_room(span_bytes)?;
+        memory.reserve(span_bytes, MEMORY_PURPOSE)?;
         let mut table = TraceSpanTable::new(self.trace_query.compiled.columns().len());
         let is_counted = |source: &ScanSource| self.slice.as_ref().is_none_or(|slice| slice.contains(source));
         self.load_rows(rows, is_counted, &mut table)?;
         // An anchor may also be among `rows`. The first of two equal records is used, so it is still counted.
         self.load_rows(anchors, |_| false, &mut table)?;
-        memory.reserve(table.cell_bytes(), MEMORY_PURPOSE)?;
+        let cell_bytes = table.cell_bytes();
+        wait_for_room(span_bytes + cell_bytes)?;
+        memory.reserve(cell_bytes, MEMORY_PURPOSE)?;
         Ok((table, memory))
     }
 

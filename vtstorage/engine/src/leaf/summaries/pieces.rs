@@ -10,6 +10,7 @@ use common_model::ids::SpanId;
 use common_plan::contract::QueryContext;
 use common_plan::query::SpanField;
 use common_plan::query::traces::{CompiledTraceQuery, SpanNode, TraceSpanTable};
+use common_plan::schedule::wait_for_room;
 use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::ops::{Bound, RangeBounds as _};
@@ -154,6 +155,7 @@ pub(super) fn find_missing_parents(
     let bytes = rows.span_count() * size_of::<SpanId>();
     let passes = bytes.div_ceil(budget.id_bytes).max(1);
     let memory = query.context.scoped();
+    wait_for_room(bytes / passes)?;
     memory.reserve(bytes / passes, "summarising traces")?;
     // A hash set needs up to twice the size of its entries.
     let max_missing = budget.id_bytes / (2 * size_of::<SpanId>());

@@ -4,7 +4,7 @@ use super::signal::WorkerSignal;
 use crate::store::disk::blocks::{NewBlock, TraceIndexEntries};
 use crate::store::memory::heads::HeadManager;
 use crate::store::memory::view::{PartitionMap, PartitionView};
-use crate::store::policy::merge_plan::{self, BLOCK_ROWS, MergeCandidate, MergeMode};
+use crate::store::policy::merge_plan::{self, BLOCK_ROWS, BlockCapacity, MergeCandidate, MergeMode};
 use crate::store::rollups::RollupStore;
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -54,6 +54,7 @@ struct MergeQueue {
     ended: bool,
     /// The rollups that background merges preserve.
     rollups: Option<Arc<RollupStore>>,
+    capacity: BlockCapacity,
 }
 
 impl MergeQueue {
@@ -80,9 +81,10 @@ pub(crate) struct MergeControl {
 }
 
 impl MergeControl {
-    pub(crate) fn new(rollups: Arc<RollupStore>) -> Self {
+    pub(crate) fn new(rollups: Arc<RollupStore>, capacity: BlockCapacity) -> Self {
         let queue = MergeQueue {
             rollups: Some(rollups),
+            capacity,
             ..MergeQueue::default()
         };
         Self {
@@ -188,23 +190,25 @@ impl MergeControl {
         state.ended = true;
         state.forced.clear();
     }
-}
 
-/// Returns all possible merges, whether or not they are worth their cost.
-pub(crate) fn forced_tasks(partitions: &PartitionMap) -> Vec<MergeTask> {
-    let partition_tasks = |(day, view): (&Date, &Arc<PartitionView>)| {
-        let blocks = candidates(view, &BTreeSet::new(), &HashMap::new());
-        let groups = merge_plan::plan(&blocks, BLOCK_ROWS, MergeMode::Forced);
-        groups
-            .into_iter()
-            .map(|blocks| MergeTask { day: *day, blocks })
-            .collect::<Vec<_>>()
-    };
-    partitions.iter().flat_map(partition_tasks).collect()
+    /// Returns all possible merges, whether or not they are worth their cost.
+    pub(crate) fn forced_tasks(&self, partitions: &PartitionMap) -> Vec<MergeTask> {
+        let capacity = self.state.lock().capacity;
+        let partition_tasks = |(day, view): (&Date, &Arc<PartitionView>)| {
+            let blocks = candidates(view, capacity, &BTreeSet::new(), &HashMap::new());
+            let groups = merge_plan::plan(&blocks, BLOCK_ROWS, MergeMode::Forced);
+            groups
+                .into_iter()
+                .map(|blocks| MergeTask { day: *day, blocks })
+                .collect::<Vec<_>>()
+        };
+        partitions.iter().flat_map(partition_tasks).collect()
+    }
 }
 
 fn candidates(
     view: &PartitionView,
+    capacity: BlockCapacity,
     excluded: &BTreeSet<BlockId>,
     rollup_groups: &HashMap<BlockId, u64>,
 ) -> Vec<MergeCandidate> {
@@ -215,7 +219,7 @@ fn candidates(
             id: block.id,
             epoch: block.epoch(),
             rollup_group: rollup_groups.get(&block.id).copied().unwrap_or_default(),
-            weight: merge_plan::weight(block.summary.rows, bytes, block.summary.pooled_bytes),
+            weight: capacity.weight(block.summary.rows, bytes, block.summary.pooled_bytes),
             repeats_text: merge_plan::repeats_text(bytes, block.summary.pooled_bytes),
             superseded_percent: (block.superseded.len() as u32 * 100).div_ceil(block.summary.rows.max(1)),
         })
@@ -274,7 +278,7 @@ impl MergeQueue {
         let split = merge_plan::disjoint(split.collect(), excluded.clone());
         excluded.extend(split.iter().flatten());
         let rollup_groups = self.rollups.as_ref().map(|rollups| rollups.merge_groups(view.day));
-        let blocks = candidates(view, &excluded, &rollup_groups.unwrap_or_default());
+        let blocks = candidates(view, self.capacity, &excluded, &rollup_groups.unwrap_or_default());
         let small = merge_plan::plan(&blocks, BLOCK_ROWS, MergeMode::Background);
         split
             .into_iter()

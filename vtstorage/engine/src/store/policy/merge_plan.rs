@@ -6,6 +6,7 @@
 //! size is rewritten when many of its rows are superseded. Blocks that consist mostly of repeated text do not wait for
 //! others, because merged they are hardly larger than one of them.
 
+use common_base::memory::{MemoryBudget, MemoryConsumer};
 use common_model::ids::Epoch;
 use std::collections::{BTreeMap, BTreeSet};
 use vtstorage_format::block::BlockId;
@@ -20,7 +21,7 @@ pub(crate) struct MergeCandidate {
     pub(crate) epoch: Epoch,
     /// Blocks of different groups are not merged, because that would invalidate their rollups.
     pub(crate) rollup_group: u64,
-    /// See [`weight`].
+    /// See [`BlockCapacity::weight`].
     pub(crate) weight: u32,
     /// Percentage of its rows that are superseded, rounded up.
     pub(crate) superseded_percent: u32,
@@ -35,14 +36,42 @@ const REWRITE_SUPERSEDED_PERCENT: u32 = 25;
 /// Number of chunk bytes that count as one row toward a full block. Typical spans take about 30.
 const BYTES_PER_ROW: u32 = 32;
 
-/// Number of uncompressed bytes of long strings that count as one row. A merge holds them in memory, however little
-/// disk space they take. A full block has as many of them as a head does by default.
-const POOLED_BYTES_PER_ROW: u64 = 640;
+/// The most uncompressed bytes of long strings in a full block: as many as a head has by default.
+const MAX_POOLED_BYTES: u64 = 40 << 20;
 
-/// Returns how full a block is, in rows of typical size, so that large spans fill it too.
-pub(crate) fn weight(rows: u32, chunk_bytes: u32, pooled_bytes: u64) -> u32 {
-    let text_weight = u32::try_from(pooled_bytes / POOLED_BYTES_PER_ROW).unwrap_or(u32::MAX);
-    rows.max(chunk_bytes / BYTES_PER_ROW).max(text_weight)
+/// Decides when a block is full.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BlockCapacity {
+    /// Number of uncompressed bytes of long strings that count as one row.
+    pooled_bytes_per_row: u64,
+}
+
+impl BlockCapacity {
+    /// Merges and queries hold the long strings of a block in memory, however little disk space they take. So a full
+    /// block has no more of them than one of the two heads, which is less than half of what a query may use.
+    pub(crate) fn new(budget: MemoryBudget) -> Self {
+        let head_bytes = budget.share(MemoryConsumer::Heads).bytes() / 2;
+        Self::with_pooled_bytes(head_bytes.min(MAX_POOLED_BYTES))
+    }
+
+    fn with_pooled_bytes(bytes: u64) -> Self {
+        Self {
+            pooled_bytes_per_row: (bytes / u64::from(BLOCK_ROWS)).max(1),
+        }
+    }
+
+    /// Returns how full a block is, in rows of typical size, so that large spans fill it too.
+    pub(crate) fn weight(self, rows: u32, chunk_bytes: u32, pooled_bytes: u64) -> u32 {
+        let text_weight = u32::try_from(pooled_bytes / self.pooled_bytes_per_row).unwrap_or(u32::MAX);
+        rows.max(chunk_bytes / BYTES_PER_ROW).max(text_weight)
+    }
+}
+
+impl Default for BlockCapacity {
+    /// Returns the capacity with ample memory.
+    fn default() -> Self {
+        Self::with_pooled_bytes(MAX_POOLED_BYTES)
+    }
 }
 
 /// True if a block's long strings are many times its stored size: more than compression achieves for strings that do
@@ -206,9 +235,22 @@ mod tests {
 
     #[test]
     fn large_spans_fill_a_block() {
-        assert_eq!(weight(100, 31, 0), 100);
-        assert_eq!(weight(20_000, 4 << 20, 0), 2 * MAX);
-        assert_eq!(weight(100, 31, 40 << 20), MAX);
+        let capacity = BlockCapacity::default();
+        assert_eq!(capacity.weight(100, 31, 0), 100);
+        assert_eq!(capacity.weight(20_000, 4 << 20, 0), 2 * MAX);
+        assert_eq!(capacity.weight(100, 31, 40 << 20), MAX);
+    }
+
+    #[test]
+    fn the_long_strings_of_a_block_take_at_most_half_of_the_memory_of_a_query() {
+        use common_base::config::ByteSize;
+        use common_base::memory::ProcessRole;
+        for mib in [128, 256, 512, 1 << 10, 64 << 10] {
+            let budget = MemoryBudget::new(ByteSize::mib(mib), ProcessRole::Storage);
+            let query_bytes = budget.share(MemoryConsumer::Queries).bytes() / 2;
+            let weight = BlockCapacity::new(budget).weight(100, 31, query_bytes / 2);
+            assert!(weight >= MAX, "{mib} MiB");
+        }
     }
 
     #[test]

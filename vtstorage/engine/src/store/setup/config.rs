@@ -171,7 +171,7 @@ pub struct StorageConfig {
     #[arg(long = "storage.scrubBytesPerSecond", default_value = "4MiB")]
     pub storage_scrub_bytes_per_second: ByteSize,
 
-    /// Number of threads that run queries. 0: one per CPU
+    /// Number of threads that run queries. 0: one per CPU, but at most one per 32 MiB of --memory.allowedBytes
     #[arg(long = "storage.queryThreads", default_value_t = 0)]
     pub storage_query_threads: usize,
 
@@ -264,7 +264,7 @@ impl StorageConfig {
     /// Returns the number of threads in the query pool.
     pub(crate) fn query_threads(&self) -> usize {
         match self.storage_query_threads {
-            0 => std::thread::available_parallelism().map_or(1, usize::from),
+            0 => self.memory_budget.query_threads(),
             threads => threads,
         }
     }

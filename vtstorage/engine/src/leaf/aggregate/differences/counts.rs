@@ -7,7 +7,7 @@ use crate::leaf::aggregate::grouping;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::states::{State, StateMut};
 use common_plan::query::{AggregateGroups, Column, DifferencesQuery, GroupKeyValue, KeyList, TrackedFieldValues};
-use common_plan::schedule::maybe_yield;
+use common_plan::schedule::{maybe_yield, wait_for_room};
 use hashbrown::{HashMap, HashSet};
 use std::sync::Arc;
 
@@ -235,6 +235,7 @@ impl FieldCounter for FieldCounts {
     fn update_reservation(&mut self, context: &QueryContext) -> Result<(), QueryError> {
         let bytes = self.groups.shallow_bytes();
         if let Some(additional) = bytes.checked_sub(self.reserved_bytes) {
+            wait_for_room(additional)?;
             self.reserved_bytes = bytes;
             context.reserve(additional, "counting the values of all fields")?;
         }

@@ -7,7 +7,7 @@ use super::{MEMORY_PURPOSE, RunningGraphQuery, SourceCalls, TRACES_PER_YIELD, sh
 use common_model::span::parents::ParentRef;
 use common_plan::contract::QueryError;
 use common_plan::query::graph::CallMatcher;
-use common_plan::schedule::maybe_yield;
+use common_plan::schedule::{maybe_yield, wait_for_room};
 use std::ops::Range;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::StoredBlock;
@@ -46,6 +46,7 @@ pub(super) fn add_calls(
     traces.iter().for_each(|trace| rows_to_load.insert_range(trace.clone()));
     let memory = graph.query.context.scoped();
     let bytes = rows_to_load.count() as usize * GraphSpanList::bytes_per_span(&graph.graph_query);
+    wait_for_room(bytes)?;
     match memory.reserve(bytes, MEMORY_PURPOSE) {
         // A huge trace that arrives in one message can make a block far larger than usual.
         Err(QueryError::OverBudget { .. }) if graph.is_for_rollup() => {

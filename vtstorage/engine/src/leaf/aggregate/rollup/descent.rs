@@ -13,7 +13,7 @@ use crate::leaf::fragments::report_endless_trace;
 use crate::leaf::query::LeafQuery;
 use crate::store::{RollupNode, RollupStore};
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::schedule::maybe_yield;
+use common_plan::schedule::{maybe_yield, wait_for_room};
 use std::sync::Arc;
 use std::time::Instant;
 use vtstorage_disk::error::StorageError;
@@ -203,6 +203,7 @@ fn add_period(
             Ok(Some(loaded)) => {
                 let memory = query.context.scoped();
                 let bytes: usize = loaded.intervals.iter().map(Cells::memory_bytes).sum();
+                wait_for_room(bytes)?;
                 memory.reserve(bytes, "reading rollups")?;
                 evaluator.add(&loaded, groups)?;
                 request.rows.remaining = Some(loaded.remaining.into());
