@@ -97,6 +97,8 @@ test('the map of an environment has a failing dependency without one, and its li
   await row.locator('.failed').waitFor();
   await row.getByRole('link').click();
   await page.locator('main[data-page=explore]', { hasText: 'GET /sso' }).waitFor();
+  await page.goto(`${server.url}/ui/services?service=preview&env=staging&${range}`);
+  await page.locator('section', { hasText: 'Callers and callees' }).getByRole('row', { name: /sso/ }).locator('.failed').waitFor();
   await page.close();
 });
 

@@ -71,6 +71,10 @@ test('an error without earlier occurrences is marked as new and shows its latest
   const rows = page.locator('.errors tbody tr');
   assert.match(await rows.first().innerText(), /feed 40 not found \(numbers vary\)\s+new since/);
   assert.match(await rows.nth(1).innerText(), /quota exceeded\s+\d/);
+  await rows.first().hover();
+  await rows.first().getByRole('button', { name: 'Include' }).click();
+  await page.getByText('8 failed spans of 1 kind').waitFor();
+  await page.locator('.facts-numbers').getByText('8 spans', { exact: true }).waitFor();
 });
 
 test('sorting by duration is descending', async () => {

@@ -50,7 +50,7 @@ test('a full quota is shown to its tenant and on the Status page until it is rai
   const banner = page.getByRole('status').filter({ hasText: 'storage quota of 1.00 kB. New spans are rejected' });
   await banner.getByRole('link', { name: 'Show storage usage' }).click();
   const section = page.getByRole('region', { name: 'Quota' });
-  await section.getByText(/kB of 1\.00 kB used/).waitFor();
+  await section.getByText(/kB of 1\.00 kB used on disk \((?!100 %)[\d,]{3,} %\)/).waitFor();
   await section.getByText('1 over the limit on stored bytes').waitFor();
 
   const other = await browser.page(`${server.url}/ui/usage?tenant=2:0`);

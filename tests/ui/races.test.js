@@ -209,3 +209,17 @@ test('a failed map request is not shown as a map without calls', async () => {
   await page.getByRole('button', { name: 'Map view' }).waitFor();
   assert.ok(await denied.isVisible());
 });
+
+test('without a connection, Explore shows one notice, which reloads all parts', async () => {
+  const page = await browser.page('?tab=groups', { mayFail: true });
+  await page.locator('.groups tbody tr').first().waitFor();
+  await waitUntilStable(page);
+  await page.route('**/select/logsql/**', (route) => route.abort());
+  await page.getByRole('button', { name: 'Root spans', exact: true }).click();
+  await page.locator(':popover-open').getByText('All spans').click();
+  for (const part of ['.facts', '.charts', '.view']) await page.locator(`${part} .offline`).waitFor({ state: 'attached' });
+  assert.equal(await page.locator('.offline:visible').count(), 1);
+  await page.unroute('**/select/logsql/**');
+  await page.locator('.offline:visible').getByRole('button', { name: 'Try again' }).click();
+  await page.waitForFunction(() => document.querySelector('.offline') === null);
+});

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { openBrowser } from './support/browser.js';
-import { send } from './support/otlp.js';
+import { request, send } from './support/otlp.js';
 import { startServer } from './support/server.js';
 
 /** @typedef {import('./support/otlp.js').Span} Span */
@@ -83,6 +83,21 @@ test('changed services come first, and a service can be found by name', async ()
   await page.keyboard.type('ship');
   await page.keyboard.press('Enter');
   await page.getByText('p95 20.0 s, usually 20.0 ms').waitFor();
+});
+
+test('a service that has stopped comes first as an outage, also in a long range', async () => {
+  const spans = Array.from({ length: 600 }, (_, number) => order(number))
+    .flat()
+    .filter(({ service, start }) => service === 'pricing' || (service === 'shipping' && start < NOW - 15 * 60_000));
+  const headers = { 'Content-Type': 'application/json', AccountID: '5' };
+  assert.ok((await fetch(`${server.url}/v1/traces`, { method: 'POST', headers, body: request(spans) })).ok);
+  for (const range of ['1h', '24h']) {
+    const page = await visit(`services?tenant=5:0&range=${range}`);
+    const rows = page.locator('.measured tbody tr');
+    assert.match(await rows.first().innerText(), /^\s*shipping\s+no requests since/);
+    assert.doesNotMatch(await rows.last().innerText(), /no requests/);
+    await page.close();
+  }
 });
 
 test('a service shows its durations over time, and when a slower version appeared', async () => {

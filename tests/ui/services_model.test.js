@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeVerdict, detectChanges } from '../../vtselect/ui/services/changes.js';
+import { findSilence } from '../../vtselect/ui/services/silence.js';
 import { setSetting } from '../../vtselect/ui/shared/settings.js';
 
 /** @typedef {import('../../vtselect/ui/services/measures.js').RequestStats} RequestStats */
@@ -55,4 +56,19 @@ test('a version shows the proven regressions of its verdict', () => {
   assert.equal(labels([failing, { ...slower, is_regression: false }]), 'more errors than 1.9');
   assert.equal(labels([{ ...failing, measure: 'refusal_rate' }]), 'more refusals than 1.9');
   assert.deepEqual(describeVerdict({ baseline: null, comparisons: [] }), []);
+});
+
+test('a silence counts only if it is long, and unusual for the service', () => {
+  /** Steps of five minutes. @param {number[]} counts */
+  const minuteOfSilence = (...counts) => {
+    const since = findSilence(counts, { start: 0, step: 300_000, end: counts.length * 300_000 });
+    return since === null ? null : since / 60_000;
+  };
+  assert.equal(minuteOfSilence(50, 50, 50, 0, 0), 15);
+  assert.equal(minuteOfSilence(50, 50, 50, 0), null);
+  assert.equal(minuteOfSilence(1, 1, 1, 0, 0), null);
+  assert.equal(minuteOfSilence(0, 500, 0, 0, 0), null);
+  assert.equal(minuteOfSilence(90, 0, 0, 90, 0, 0, 90, 0, 0), null);
+  const stopped = { ...measured('a', { count: 400 }, {}), silentSince: 15n * 60_000_000_000n };
+  assert.equal(describe(detectChanges(stopped, [])), 'no requests since 00:15');
 });

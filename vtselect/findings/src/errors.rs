@@ -47,6 +47,8 @@ pub struct ErrorGroup {
     pub exception: String,
     /// The derived error of the latest failure, without the exception type
     pub message: String,
+    /// The derived error of the failures, with `<N>` for its numbers. Empty if the groups do not differ by it
+    pub pattern: String,
     /// True if other failures in the group have a different message
     pub message_varies: bool,
     pub spans: u64,
@@ -127,7 +129,8 @@ impl ErrorSummaryQuery {
         for count in grouping.count(reader, self.range, steps)? {
             maybe_yield()?;
             if !groups.contains_key(&count.key) {
-                let bytes = 2 * (size_of::<ErrorGroup>() + count.key.pattern.len()) + steps.count() * size_of::<u64>();
+                let bytes =
+                    2 * size_of::<ErrorGroup>() + 3 * count.key.pattern.len() + steps.count() * size_of::<u64>();
                 memory.reserve(bytes, "grouping errors")?;
             }
             let (group, hash) = groups.entry(count.key).or_insert_with_key(|key| {
@@ -136,6 +139,7 @@ impl ErrorSummaryQuery {
                     exception: key.exception.clone(),
                     // Until an example is found.
                     message: without_exception(&key.pattern, &key.exception).to_owned(),
+                    pattern: key.pattern.clone(),
                     message_varies: false,
                     spans: 0,
                     first: count.starts.start,

@@ -174,6 +174,7 @@ function draw(body, query, result, signal) {
     make(
       'p',
       { class: 'others second' },
+      ranked.length > MAX_FIELDS && `Not shown: ${count(ranked.length - MAX_FIELDS)} more with a smaller difference. `,
       chanceNote,
       highCardinality.length > 0 && `Different on nearly every span: ${fieldLabels(highCardinality)}. `,
       defining.length > 0 && `Not compared: ${fieldLabels(defining)}, which defined the selection.`,

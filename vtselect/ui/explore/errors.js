@@ -6,18 +6,20 @@ import { pageUrl } from '../shared/address.js';
 import { countSparkline as drawCourse } from '../shared/chart.js';
 import { setChildren, make } from '../shared/dom.js';
 import { count, pluralize, formatPercent } from '../shared/format.js';
-import { OUTCOME, FAILED_FILTER, ERROR_PATTERN_PIPES, SERVICE, allOf } from '../shared/logsql.js';
+import { FAILED_FILTER, ERROR_PATTERN_PIPES, SERVICE, allOf } from '../shared/logsql.js';
 import { operationLabel } from '../shared/names.js';
-import { button, emptyNotice } from '../shared/notice.js';
+import { button, emptyNotice, unreadableNotice } from '../shared/notice.js';
 import { AsyncPanel } from '../shared/panel.js';
 import { bindRowKeys } from '../shared/rows.js';
 import { rangeParams, formatDateTime } from '../shared/time.js';
-import { addCondition } from '../filter/bar.js';
+import { currentFilter, setFilter } from '../filter/bar.js';
+import { formatCondition, parseTerm } from '../filter/parse.js';
 import { copyQueryButton } from '../shared/copy_query.js';
 import { table } from '../shared/table.js';
 import { fetchSummary } from './summary.js';
 import { emptyState } from './empty_state.js';
-import { listFilter } from './query.js';
+import { errorConditions } from './error_filter.js';
+import { selectionFilter } from './query.js';
 
 /** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
 /** @typedef {import('./types.js').ErrorsResponse} ErrorsResponse */
@@ -38,7 +40,11 @@ export function tab(root, signal) {
 }
 
 /** Covers all span types: the first failure is often in a client span, which is not a request. @param {ExploreQuery} query */
-const errorFilter = (query) => listFilter({ ...query, filter: query.typed, select: query.select?.kind === 'area' ? query.select : null });
+async function errorFilter(query) {
+  // To tell which errors are new, the server also needs the spans that succeeded.
+  const selection = query.select?.kind === 'failed' ? '' : await selectionFilter(query);
+  return allOf(query.typed, selection, query.only);
+}
 
 /** @param {ExploreQuery} query @param {AbortSignal} signal @returns {Promise<ErrorsResponse & { isEmpty: boolean, partial: boolean }>} */
 async function fetchErrors(query, signal) {
@@ -50,7 +56,8 @@ async function fetchErrors(query, signal) {
 /** @param {HTMLElement} body @param {ExploreQuery} query @param {ErrorsResponse & { isEmpty: boolean, partial: boolean }} found @param {AbortSignal} signal */
 function draw(body, query, { kinds, all_kinds: allKinds, spans, succeeded, isEmpty, partial }, signal) {
   if (isEmpty) return setChildren(body, emptyState({ ...query, of: 'spans', select: null, only: '' }, signal, partial));
-  if (kinds.length === 0) return setChildren(body, emptyNotice('No errors'));
+  if (kinds.length === 0)
+    return setChildren(body, partial ? unreadableNotice() : emptyNotice(query.select ? 'No errors in the selection' : 'No errors'));
   return setChildren(
     body,
     make(
@@ -70,13 +77,17 @@ function draw(body, query, { kinds, all_kinds: allKinds, spans, succeeded, isEmp
     make(
       'div',
       { class: 'scroll' },
-      table('errors', [['Failed', 'n first'], 'Over time', 'Operation', 'Message', 'First seen', 'Last seen', ''], kinds.map(row)),
+      table(
+        'errors',
+        [['Failed', 'n first'], 'Over time', 'Operation', 'Message', 'First seen', 'Last seen', ''],
+        kinds.map((group) => row(group, kinds)),
+      ),
     ),
   );
 }
 
-/** @param {ErrorGroup} group */
-function row(group) {
+/** @param {ErrorGroup} group @param {ErrorGroup[]} all */
+function row(group, all) {
   const { operation, example, exception, message } = group;
   const steps = group.steps.map((spans) => ({ all: spans, failed: spans }));
   const href = example && pageUrl(`trace/${example.trace_id}`, { span: example.span_id, from: null });
@@ -107,14 +118,14 @@ function row(group) {
     make(
       'td',
       { class: 'acts' },
-      button('Include', () => includeInFilter(operation), 'over'),
+      button('Include', () => includeInFilter(errorConditions(group, all)), 'over'),
     ),
   );
 }
 
-/** @param {ErrorGroup['operation']} operation */
-function includeInFilter({ service, name }) {
-  addCondition({ field: SERVICE, comparison: '=', value: service, not: false });
-  addCondition({ field: 'name', comparison: '=', value: name ?? '', not: false });
-  addCondition({ field: OUTCOME, comparison: '=', value: 'failed', not: false });
+/** Also selects all span types, so that the other tabs count the same spans as the row. @param {import('../filter/parse.js').Condition[]} conditions */
+function includeInFilter(conditions) {
+  const { parts, off } = currentFilter();
+  const added = [...new Set(conditions.map(formatCondition))].filter((text) => !parts.some((term) => term.text === text));
+  setFilter([...parts, ...added.map(parseTerm)], off, { of: 'spans', auto: null });
 }

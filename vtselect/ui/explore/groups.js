@@ -29,6 +29,8 @@ import { downloadButton } from '../shared/download.js';
 /** @typedef {import('../shared/series.js').SeriesStep} SeriesStep */
 
 const MAX_GROUPS = 200;
+/** Enough for every step of the listed groups. */
+const MAX_SERIES_ROWS = 20_000;
 const SPARKLINE_STEPS = 30;
 
 /** The numeric columns by their value of the URL parameter `order`, each with the result field that it sorts by. */
@@ -85,11 +87,13 @@ async function groupQuery(query) {
 async function fetchGroups(query, signal) {
   const step = timeStep(toMs(query.range.to) - toMs(query.range.from), SPARKLINE_STEPS);
   const fields = groupByFields();
-  const seriesQuery = `${await listFilter(query)} | stats by (_time:${serializeDuration(step * 1e6)}, ${fields.map(quote).join(', ')}) ${SERIES_STATS} | limit 20000`;
-  const [groups, seriesRows] = await Promise.all([
-    queryTraffic(await groupQuery(query), rangeParams(query.range), { signal }),
-    queryTraffic(seriesQuery, rangeParams(query.range), { signal }),
-  ]);
+  const filter = await listFilter(query);
+  const pipes = `stats by (_time:${serializeDuration(step * 1e6)}, ${fields.map(quote).join(', ')}) ${SERIES_STATS} | limit ${MAX_SERIES_ROWS}`;
+  const run = (/** @type {string} */ logsql) => queryTraffic(logsql, rangeParams(query.range), { signal });
+  const [groups, allSeries] = await Promise.all([run(await groupQuery(query)), run(`${filter} | ${pipes}`)]);
+  // The limit drops arbitrary steps, which would look like times without spans.
+  const listed = groups.rows.map((row) => allOf(...groupConditions(row, fields).map(formatCondition))).join(' or ');
+  const seriesRows = allSeries.rows.length < MAX_SERIES_ROWS ? allSeries : await run(`${allOf(filter, listed)} | ${pipes}`);
   return { groups: groups.rows, courses: seriesByGroup(seriesRows.rows, fields, step, query.range), partial: groups.partial };
 }
 
@@ -172,11 +176,14 @@ function valueCell(field, value, href) {
   );
 }
 
+/** @param {Row} row @param {string[]} fields @returns {import('../filter/parse.js').Condition[]} */
+const groupConditions = (row, fields) =>
+  fields.map((field) => ({ field, comparison: row[field] ? '=' : 'exists', value: row[field] ?? '', not: !row[field] }));
+
 /** @param {Row} row @param {string[]} fields @param {ExploreQuery} query @param {SeriesStep[]} steps */
 function groupRow(row, fields, query, steps) {
   const [total, failed] = [Number(row.total), Number(row.failed)];
-  /** @type {import('../filter/parse.js').Condition[]} */
-  const conditions = fields.map((field) => ({ field, comparison: row[field] ? '=' : 'exists', value: row[field] ?? '', not: !row[field] }));
+  const conditions = groupConditions(row, fields);
   const includeInFilter = () => conditions.forEach(addCondition);
   const spansUrl = pageUrl('', {
     q: allOf(query.typed, ...conditions.map(formatCondition)),

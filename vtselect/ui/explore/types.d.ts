@@ -167,8 +167,11 @@ export interface PerTrace {
 export interface ErrorsResponse {
   kinds: {
     operation: Operation;
+    kind: number;
     exception: string;
     message: string;
+    /** `derived:error` with `<N>` for its numbers. */
+    pattern: string;
     varies: boolean;
     spans: number;
     first: string;

@@ -55,6 +55,9 @@ function describeRegressions(addedErrors, slower, suffix) {
   return found;
 }
 
+/** It weighs more than any slowdown or failure rate. */
+const OUTAGE = /** @type {const} */ ({ kind: 'failed', weight: 12 });
+
 const CHANGE_POINT_TYPES = /** @type {const} */ ([
   { mark: 'failing', text: 'more errors', kind: 'failed', weight: 2 },
   { mark: 'slower', text: 'slower', kind: 'warning', weight: 1.5 },
@@ -72,7 +75,7 @@ const unrecovered = (marks) =>
  */
 export function detectChanges(one, marks) {
   const { now, before } = one;
-  if (now.count === 0) return [{ text: 'requests stopped', kind: 'warning', weight: 1 }];
+  if (now.count === 0) return [{ ...OUTAGE, text: 'requests stopped' }];
   const found = before ? regressions(now, before) : [];
   for (const { mark, ...change } of CHANGE_POINT_TYPES) {
     const first = unrecovered(marks).find(({ kind }) => kind === mark);
@@ -85,7 +88,8 @@ export function detectChanges(one, marks) {
   }
   const version = marks.findLast(({ kind }) => kind === 'version');
   if (version) found.push({ text: `${version.version} since ${formatMinute(version.at)}`, kind: 'second', weight: 0.6 });
-  if (before && hasRateChanged(one))
+  if (one.silentSince) found.push({ ...OUTAGE, text: `no requests since ${formatMinute(one.silentSince)}` });
+  else if (before && hasRateChanged(one))
     found.push({ text: `${now.count > before.count ? 'more' : 'fewer'} requests`, kind: 'second', weight: 0.3 });
   return found.sort((a, b) => b.weight - a.weight);
 }

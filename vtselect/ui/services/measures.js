@@ -6,8 +6,9 @@ import { timeStep } from '../shared/chart.js';
 import { SERIES_STATS, seriesByGroup, groupKey } from '../shared/series.js';
 import { serializeDuration } from '../shared/format.js';
 import { quote } from '../shared/logsql.js';
-import { previousPeriod, rangeSeconds, rangeParams, toMs } from '../shared/time.js';
+import { fromMs, previousPeriod, rangeSeconds, rangeParams, toMs } from '../shared/time.js';
 import { MIN_SAMPLE_SIZE } from '../shared/significance.js';
+import { findSilence } from './silence.js';
 
 /** @typedef {import('../shared/time.js').TimeRange} TimeRange */
 /**
@@ -21,10 +22,13 @@ import { MIN_SAMPLE_SIZE } from '../shared/significance.js';
  * @property {RequestStats | null} before Null if the previous period has no requests
  * @property {boolean} areCountsComparable False unless both periods are fully stored. Error rates and durations need only a part
  * @property {import('../shared/series.js').SeriesStep[]} steps
+ * @property {bigint | null} [silentSince] Set if the requests have stopped within the range
  */
 
 export const REQUEST_FILTER = 'kind:in(2,5)';
 const SPARKLINE_STEPS = 30;
+/** In a much longer range, one step could hide a recent outage. */
+const RECENT_MS = 3_600_000;
 
 /** @param {string} filter @param {string} field */
 export const statsQuery = (filter, field) => `${filter} | stats by (${quote(field)}) ${SERIES_STATS}`;
@@ -39,10 +43,13 @@ export const statsQuery = (filter, field) => `${filter} | stats by (${quote(fiel
  */
 export async function fetchGroupStats(filter, field, range, options) {
   const earlier = previousPeriod(range);
-  const [now, before, steps, coverage, previousCoverage] = await Promise.all([
+  const end = Math.min(toMs(range.to), Date.now());
+  const isLong = end - toMs(range.from) > 2 * RECENT_MS;
+  const [now, before, steps, recentSteps, coverage, previousCoverage] = await Promise.all([
     queryTraffic(statsQuery(filter, field), rangeParams(range), options),
     queryTraffic(statsQuery(filter, field), rangeParams(earlier), options),
     fetchSeries(filter, [field], range, SPARKLINE_STEPS, options),
+    isLong ? fetchSeries(filter, [field], { from: fromMs(end - RECENT_MS), to: fromMs(end) }, SPARKLINE_STEPS, options) : null,
     fetchCoverage(range, options.signal),
     fetchCoverage(earlier, options.signal),
   ]);
@@ -57,14 +64,22 @@ export async function fetchGroupStats(filter, field, range, options) {
     before: previous.get(value) ?? null,
     areCountsComparable: coverage === 'full' && previousCoverage === 'full',
     steps: steps.courses.get(groupKey({ [field]: value }, [field])) ?? [],
+    silentSince: silenceIn(steps, field, value, end) ?? (recentSteps && silenceIn(recentSteps, field, value, end)),
   }));
   return { measured, step: steps.step, partial: now.partial || before.partial || steps.partial, previousCoverage };
+}
+
+/** @param {Awaited<ReturnType<typeof fetchSeries>>} series @param {string} field @param {string} value @param {number} end Milliseconds */
+function silenceIn({ courses, start, step }, field, value, end) {
+  const counts = (courses.get(groupKey({ [field]: value }, [field])) ?? []).map(({ all }) => all);
+  const since = findSilence(counts, { start, step, end });
+  return since === null ? null : fromMs(since);
 }
 
 /**
  * @param {string} filter
  * @param {string[]} fields
- * @param {TimeRange} range
+ * @param {{ from: bigint, to: bigint }} range
  * @param {number} count Approximate number of steps
  * @param {import('../shared/api.js').RequestOptions} options
  */
@@ -72,12 +87,17 @@ export async function fetchSeries(filter, fields, range, count, options) {
   const step = timeStep(toMs(range.to) - toMs(range.from), count);
   const by = [`_time:${serializeDuration(step * 1e6)}`, ...fields.map(quote)].join(', ');
   const found = await queryTraffic(`${filter} | stats by (${by}) ${SERIES_STATS}`, rangeParams(range), options);
-  return { courses: seriesByGroup(found.rows, fields, step, range), step, partial: found.partial };
+  return {
+    courses: seriesByGroup(found.rows, fields, step, range),
+    start: toMs(alignRange(range, step).from),
+    step,
+    partial: found.partial,
+  };
 }
 
 /**
  * The range covered by the steps of a series, which are aligned to round times.
- * @param {TimeRange} range
+ * @param {{ from: bigint, to: bigint }} range
  * @param {number} step Milliseconds
  */
 export function alignRange({ from, to }, step) {

@@ -143,7 +143,7 @@ function serviceList({ services, time, others, emptyState }, lostTime) {
     return emptyNotice(`No service in this time range has “${getParam('find')}” in its name`);
   const rows = shown.map((row) => {
     const change = lostTime.get(row.value);
-    return change ? { ...row, changes: [change, ...row.changes] } : row;
+    return change ? { ...row, changes: [change, ...row.changes].sort((a, b) => b.weight - a.weight) } : row;
   });
   return [
     statsTable(rows, { title: 'Service', name: serviceLink, time, sorted: true }),

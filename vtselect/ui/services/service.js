@@ -37,6 +37,7 @@ import { fetchVersionRegressions } from './versions.js';
 
 const VERSION = 'resource_attr:service.version';
 const CHART_STEPS = 60;
+const MAX_ERRORS = 10;
 
 /** @param {HTMLElement} root @param {string} service @param {AbortSignal} signal */
 export function showService(root, service, signal) {
@@ -99,9 +100,12 @@ function showVersions(panel, context) {
   const fetchRegressions = (versions, range, signal) => fetchVersionRegressions(context.service, versions, range, signal);
   showStatsTable(panel, context, { field: VERSION, title: 'Version', fetchRegressions }, (entry, regressions, marks) => {
     const first = marks.filter(({ version }) => version && version === entry.value);
+    const isRegression = regressions.some(({ kind }) => kind !== 'second');
     // When a version is rolled out or retired, a change in its request count is expected.
     const ownChanges =
-      entry.now.count === 0 ? [] : detectChanges(entry, first).filter(({ kind }) => kind !== 'second' && regressions.length === 0);
+      entry.now.count === 0
+        ? []
+        : detectChanges({ ...entry, silentSince: null }, first).filter(({ kind }) => kind !== 'second' && !isRegression);
     const firstSeenNotes = first.map(({ at }) => ({
       text: `new at ${formatMinute(at)}`,
       kind: /** @type {const} */ ('second'),
@@ -152,7 +156,7 @@ function showStatsTable(panel, { only, requests, marks }, { field, title, fetchR
 
 /** Groups messages that differ only in numbers, and shows the latest of each group. @param {string} only */
 const errorQuery = (only) =>
-  `${only} ${FAILED_FILTER} | ${ERROR_PATTERN_PIPES} | stats by (name, pattern) count() hits, max(_time) last, row_max(_time, trace_id, span_id, "derived:error") example | sort by (hits desc) limit 10`;
+  `${only} ${FAILED_FILTER} | ${ERROR_PATTERN_PIPES} | stats by (name, pattern) count() hits, max(_time) last, row_max(_time, trace_id, span_id, "derived:error") example | sort by (hits desc) limit ${MAX_ERRORS + 1}`;
 
 /** @param {AsyncPanel} panel @param {ServiceContext} shown */
 function showErrors(panel, { only }) {
@@ -161,7 +165,12 @@ function showErrors(panel, { only }) {
     ({ rows: found }, body) => {
       if (found.length === 0) return setChildren(body, make('p', { class: 'none' }, 'No errors.'));
       const titles = [['Failed', 'n first'], 'Operation', 'Last message', 'Last seen'];
-      return setChildren(body, make('div', { class: 'scroll' }, table('errors', titles, found.map(errorRow))));
+      const allErrors = make('a', { class: 'act', href: pageUrl('', { q: only, tab: 'errors' }) }, 'Show all errors');
+      return setChildren(
+        body,
+        make('div', { class: 'scroll' }, table('errors', titles, found.slice(0, MAX_ERRORS).map(errorRow))),
+        found.length > MAX_ERRORS && make('p', { class: 'none' }, `Only the ${MAX_ERRORS} most frequent are listed. `, allErrors),
+      );
     },
   );
 }

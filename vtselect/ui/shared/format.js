@@ -51,7 +51,7 @@ export function formatPercent(fraction) {
   if (percent <= 0) return '0 %';
   if (percent < 0.1) return '<0.1 %';
   if (percent > 99.9 && percent < 100) return '>99.9 %';
-  return `${percent >= 99.95 ? 100 : percent.toFixed(1).replace(/\.0$/, '')} %`;
+  return `${percent >= 100 ? count(Math.round(percent)) : percent.toFixed(1).replace(/\.0$/, '')} %`;
 }
 
 /** Events per second: `41.3`, `0.02`. @param {number} perSecond */

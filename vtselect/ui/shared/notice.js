@@ -116,7 +116,7 @@ export function errorNotice(error, retry) {
   const text = make('p', { class: 'reason' }, toSentence(error.message));
   switch (error.status) {
     case 0:
-      return notice('No connection to the server', make('p', {}, 'Any data still shown may be out of date.'), button('Try again', retry));
+      return offlineNotice(retry);
     case 400:
       return notice('Invalid query', make('p', { class: 'server' }, error.message));
     case 401:
@@ -145,6 +145,19 @@ export function errorNotice(error, retry) {
     default:
       return notice(`The server returned an error (${error.status})`, text, button('Try again', retry));
   }
+}
+
+/** All parts of a page lose their connection together. The page shows only the first notice, so its button retries them all. @param {() => void} retry */
+function offlineNotice(retry) {
+  const retryAll = () => document.querySelectorAll('.notice.offline').forEach((other) => other.dispatchEvent(new Event('retry')));
+  const element = notice(
+    'No connection to the server',
+    make('p', {}, 'Any data still shown may be out of date.'),
+    button('Try again', retryAll),
+  );
+  element.classList.add('offline');
+  element.addEventListener('retry', () => retry());
+  return element;
 }
 
 /** Buttons to narrow the query, or to retry it, since other queries may have kept the server busy. @param {() => void} retry */

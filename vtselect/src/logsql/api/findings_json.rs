@@ -223,10 +223,14 @@ pub(super) struct ErrorGroupsResponse {
 #[derive(Serialize, ToSchema)]
 struct ErrorGroupJson {
     operation: SpanOperationJson,
+    /// The span kind, as in the field `kind`.
+    kind: i32,
     /// The exception type in the span's first event. May be empty.
     exception: String,
     /// The `derived:error` of the latest failure, without the exception type.
     message: String,
+    /// The `derived:error` of the failures, with `<N>` for its numbers. Empty if there are too many groups to tell them apart by it.
+    pattern: String,
     /// True if other failures in the group have a different message. Unless there are too many groups, only numbers differ.
     varies: bool,
     spans: u64,
@@ -258,8 +262,10 @@ impl From<&ErrorGroup> for ErrorGroupJson {
     fn from(group: &ErrorGroup) -> Self {
         Self {
             operation: (&group.operation).into(),
+            kind: group.operation.kind.0,
             exception: group.exception.clone(),
             message: group.message.clone(),
+            pattern: group.pattern.clone(),
             varies: group.message_varies,
             spans: group.spans,
             first: timestamp_string(group.first),
