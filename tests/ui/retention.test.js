@@ -53,6 +53,7 @@ test('Status links to the partitions, which fit on a phone', async () => {
   const row = page.getByRole('row', { name: new Date(OLD).toISOString().slice(0, 10) });
   assert.match((await row.textContent()) ?? '', /Downsampled3.*\d\.\d\ddownsampled from 30 spans, can be undone until/);
   await page.getByText('Traces that match a rule are kept (<b>errors</b>). All other traces are deleted.').waitFor();
+  await page.getByText('are read-only, and reject spans until "vtctl reopen"').waitFor();
   await assertAccessible(page);
   assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= window.innerWidth));
 });

@@ -118,8 +118,9 @@ impl IngestPolicy {
         if self.is_limited_by_read_only {
             let first = self.start_range.start.day();
             return Some(format!(
-                "partitions before {first} are read-only because of retention rules or tiered storage; `vtctl reopen` \
-                 with a date makes them writable again, but those in the bucket only for `vtctl import`"
+                "partitions before {first} are read-only: downsampling or tiered storage made them so, and turning \
+                 that off does not reopen them. `vtctl reopen` with a date does, but those in the bucket only for \
+                 `vtctl import`"
             ));
         }
         self.quota_eviction_warning().or_else(|| {

@@ -5,6 +5,7 @@ use crate::report::IngestReport;
 use common_cluster::ClusterView;
 use common_model::ids::TenantId;
 use common_model::time::{NANOS_PER_DAY, UnixNanos};
+use common_server::http::RejectedExports;
 use common_server::rpc::{NoticeExchange, NoticeTopic, REJECTION_REPORT_INTERVAL, RejectionReport, ServiceRejection};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -59,15 +60,16 @@ impl RecentRejections {
             created_at: now.0,
             rejections: entries.to_vec(),
             is_full: entries.len() >= MAX_ENTRIES,
+            requests: Vec::new(),
         }
     }
 
     /// Publishes the report for the lifetime of the process. An empty report is published too, so that select nodes can
     /// tell a node without rejections from one that they cannot hear.
-    pub(crate) async fn publish(self: Arc<Self>, view: Arc<dyn ClusterView>) {
+    pub(crate) async fn publish(self: Arc<Self>, exports: RejectedExports, view: Arc<dyn ClusterView>) {
         let notices = NoticeExchange::new(view, NoticeTopic::Rejections);
         loop {
-            let report = self.report(UnixNanos::now());
+            let report = exports.add_to(self.report(UnixNanos::now()));
             // The exchange fails until the node has received the cluster state, a moment after startup.
             let pause = match notices.exchange(&report).await {
                 Some(_) => REJECTION_REPORT_INTERVAL,

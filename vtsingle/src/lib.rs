@@ -159,11 +159,12 @@ async fn run(
     let retention_engine = engine.clone();
     let overrides_engine = engine.clone();
     let ui_receiver = receiver.clone();
+    let rejected_exports = service.rejected_exports().clone();
     let storage = UiStorageBackend::Local {
         retention: Box::new(move |tenant| retention(&retention_engine, tenant)),
         tenant_overrides: Box::new(move || overrides_engine.tenant_overrides()),
         stats: Box::new(move || store.summary()),
-        rejections: Box::new(move || ui_receiver.rejection_report()),
+        rejections: Box::new(move || rejected_exports.add_to(ui_receiver.rejection_report())),
     };
     let process_info = UiProcessInfo::new(&service, storage);
     let queries = vtselect::query_apis(&config.select, services.tiering.clone(), pool, quotas)

@@ -13,7 +13,9 @@ PASSWORD_HASH = "$2y$10$mmp1Zh4ZxrwOSVTqVLgsyuwOWTdWLyaRhPtqPLMHQ1gvm0GfNpm5u"
 def write_users(shell, admin_token_hash):
     users = Page("security/users-rbac.md").example("toml")
     users = users.replace("SHA-256 OF THE ADMIN TOKEN", admin_token_hash).replace("SHA-256 OF THE COLLECTOR TOKEN", "1" * 64)
-    shell.write("/etc/vt/auth.toml", users.replace("HASH OF THE PASSWORD", PASSWORD_HASH))
+    for placeholder in ("HASH OF THE PASSWORD", "HASH OF THE ADMIN PASSWORD"):
+        users = users.replace(placeholder, PASSWORD_HASH)
+    shell.write("/etc/vt/auth.toml", users)
 
 
 @runs("security/multi-tenancy.md")

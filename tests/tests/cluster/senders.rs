@@ -50,6 +50,7 @@ fn rejections(table: &Value) -> Value {
 fn assert_hidden_from_other_tenant(reader: &Server) {
     let table = reader.with_headers(&[("AccountID", "7")]).get_json(PATH);
     assert_eq!(table["senders"], json!([]), "{table}");
+    assert_eq!(table["rejected_requests"], json!([]), "{table}");
 }
 
 #[test]
@@ -78,7 +79,16 @@ fn a_select_node_adds_up_the_rejections_of_all_insert_nodes() {
     for node in &cluster.insert {
         send_batch(node);
     }
+    for node in &cluster.insert {
+        assert_eq!(node.post("/v1/traces", "application/json", b"{").0, 400);
+    }
     let select = &cluster.select[0];
+    cluster.wait("the rejected requests of both insert nodes are reported", || {
+        let table = select.get_json(PATH);
+        let rows = table["rejected_requests"].as_array().unwrap().iter();
+        let malformed = rows.filter(|row| row["status"] == 400 && row["tenant"] == "0:0");
+        malformed.filter_map(|row| row["requests"].as_u64()).sum::<u64>() == 2
+    });
     let expected = json!([["millis", 2, IN_1970], ["replay", 2, TOO_OLD]]);
     cluster.wait("both insert nodes have reported", || {
         rejections(&select.get_json(PATH)) == expected

@@ -406,6 +406,7 @@ async fn the_config_examples_in_the_docs_are_valid() {
     let filled = users
         .replace("SHA-256 OF THE ADMIN TOKEN", &"0".repeat(64))
         .replace("SHA-256 OF THE COLLECTOR TOKEN", &"1".repeat(64))
+        .replace("ADMIN PASSWORD", "PASSWORD")
         .replace(
             "HASH OF THE PASSWORD",
             "$2y$10$mmp1Zh4ZxrwOSVTqVLgsyuwOWTdWLyaRhPtqPLMHQ1gvm0GfNpm5u",

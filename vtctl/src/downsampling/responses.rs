@@ -21,7 +21,10 @@ pub(super) fn write_overview(out: &mut impl Write, overview: &RetentionOverviewR
         )?;
     }
     if let Some(day) = &overview.closed_before {
-        writeln!(out, "Partitions before {day} are read-only.")?;
+        writeln!(
+            out,
+            "Partitions before {day} are read-only, and reject spans until `vtctl reopen`."
+        )?;
     }
     write!(out, "\n{}", partition_table(overview))?;
     for node in &overview.silent {

@@ -82,7 +82,8 @@ async fn run(
         tokio::spawn(share_rate_limits(limiter.clone(), node.view()));
     }
     let receiver = SpanReceiver::with_policy(config.insert, policy, sink, limiter, masker);
-    tokio::spawn(receiver.recent_rejections().publish(node.view()));
+    let rejected_exports = node.service.rejected_exports().clone();
+    tokio::spawn(receiver.recent_rejections().publish(rejected_exports, node.view()));
     let routes = receiver.routes(node.service.lifecycle()).await;
     node.service.add_openapi(crate::openapi());
     let permissions = RoutePermissions::new(REQUIRED_PERMISSIONS);

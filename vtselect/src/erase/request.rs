@@ -316,7 +316,7 @@ fn parse_target(params: &UrlParams) -> Result<ErasureTarget, ParamError> {
             "key and level are only valid with what=attribute",
         )),
         (Some("attribute"), None, _) => Err(ParamError::InvalidCombination(
-            "what=attribute requires the key parameter",
+            "the key of the attribute to erase is missing",
         )),
         (Some("attribute"), Some(key), level) => Ok(ErasureTarget::Attribute {
             level: parse_level(level)?,

@@ -147,7 +147,12 @@ fn describe_disable(state: &DownsamplingState) -> String {
             subject_phrase(days)
         ),
     };
-    format!("No more partitions will be downsampled. {existing_effect}")
+    let read_only_effect = if state.closed_before() > Date::MIN {
+        " Read-only partitions reject spans until you run `vtctl reopen`."
+    } else {
+        ""
+    };
+    format!("No more partitions will be downsampled. {existing_effect}{read_only_effect}")
 }
 
 fn describe_rules(rules: &RetentionRules, stores: &ClusterDownsamplingView, inventory: &PartitionInventory) -> String {

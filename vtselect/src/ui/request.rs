@@ -5,7 +5,7 @@ use super::error::UiApiError;
 use crate::api_call::PlainApiCall;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
-use common_model::ids::TraceId;
+use common_model::ids::{TenantId, TraceId};
 use common_model::pasted::PastedId;
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
@@ -13,6 +13,7 @@ use common_plan::query::{
     Column, Predicate, QueryPlan, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField,
     SpanFilter, TextMatch,
 };
+use common_server::access::{Permission, Principal};
 use std::sync::Arc;
 use vtselect_findings::trace::TraceReader;
 use vtselect_runner::http::{JSON_CONTENT_TYPE, ResponseWriter, mark_partial};
@@ -38,6 +39,16 @@ impl UiRequest {
             }
             _ => Ok(ids),
         }
+    }
+
+    /// Returns the only tenant whose problems the client may see, or `None` if it may see those of all. Without users, a
+    /// proxy may restrict its clients by setting their tenant headers.
+    pub(super) fn sole_visible_tenant(&self, principal: Option<&Principal>) -> Option<TenantId> {
+        let sees_all = match principal {
+            Some(principal) => principal.has_permission(Permission::Admin),
+            None => self.tenant == TenantId::default(),
+        };
+        (!sees_all).then_some(self.tenant)
     }
 
     pub(super) fn reader<'a>(&self, session: &'a QuerySession) -> TraceReader<'a> {

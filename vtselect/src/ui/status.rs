@@ -10,7 +10,6 @@ use super::time_bounds::span_time_bounds;
 use axum::extract::State;
 use axum::{Extension, Json};
 use common_cluster::{ReplicationStatus, TrashStats};
-use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
 use common_server::access::{Permission, Principal};
 use serde::Serialize;
@@ -31,6 +30,7 @@ pub(super) struct UiStatusResponse {
     spans_per_second: Option<f64>,
     #[serde(flatten)]
     counters: StatusCounters,
+    /// The retention of the request's tenant; `null` while the cluster state is unknown
     retention_days: Option<f64>,
     times: StoredTimeRange,
     /// The trash; `null` if it is empty on all nodes
@@ -99,11 +99,9 @@ pub(super) async fn status(
     let is_admin = principal
         .as_ref()
         .is_none_or(|principal| principal.has_permission(Permission::Admin));
-    // A user needs the cluster-wide `admin` permission to get here. Without users, a proxy may restrict its clients by
-    // setting their tenant headers.
-    let sees_all_tenants = principal.is_some() || request.tenant == TenantId::default();
+    let only_tenant = request.sole_visible_tenant(principal.as_deref());
     let full_quotas = full_quota_warnings(&api.process.tenant_overrides(), |tenant| {
-        sees_all_tenants || tenant == request.tenant
+        only_tenant.is_none_or(|only| only == tenant)
     });
     let metrics = api.process.render_metrics();
     Json(UiStatusResponse {
@@ -111,7 +109,7 @@ pub(super) async fn status(
         commit: common_base::version::commit(),
         spans_per_second,
         counters: StatusCounters::parse(&metrics),
-        retention_days: api.process.retention(None).map(to_days),
+        retention_days: api.process.retention(Some(request.tenant)).map(to_days),
         times,
         bin: TrashSummary::from_nodes(&stores.nodes),
         copies_to_make: stores.replication.to_copy,

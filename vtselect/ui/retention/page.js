@@ -72,7 +72,7 @@ function describePolicy({ rules, bucket, closed_before: closed }) {
       ? `Daily partitions are downsampled ${pluralize(rules.full_days, 'day')} after they end. ${matchingText}${rest}`
       : 'There are no retention rules, so nothing is downsampled. "vtctl downsampling try" estimates what rules would save.',
     bucket && `Partitions move to object storage ${pluralize(bucket.after_days, 'day')} after they end (${bucket.url}).`,
-    closed && `Partitions before ${closed} are read-only.`,
+    closed && `Partitions before ${closed} are read-only, and reject spans until "vtctl reopen".`,
   ]
     .filter(Boolean)
     .join(' ');

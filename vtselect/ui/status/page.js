@@ -11,6 +11,7 @@ import { table } from '../shared/table.js';
 import { fromMs, formatDateTime, formatZone } from '../shared/time.js';
 import { formatMoney, formatSize as decimalSize } from '../usage/format.js';
 import { memberTable, memberWarnings } from './members.js';
+import { SPAN_REASONS } from './rejections.js';
 import { senderTable, senderWarnings } from './senders.js';
 
 /** @typedef {import('../shared/types.js').PageContext} PageContext */
@@ -51,6 +52,14 @@ export function open(root, { signal }) {
   let warningsOfSenders = [];
   /** @type {import('./types.js').MemberStatus[]} */
   let members = [];
+  /** The parts whose request is pending or has failed. */
+  const unchecked = new Set(['senders', 'retention', 'federation']);
+  /** @param {string} part @param {unknown} result */
+  const finishCheck = (part, result) => {
+    if (result) unchecked.delete(part);
+    else unchecked.add(part);
+    redraw?.();
+  };
   /** @type {(() => void) | undefined} */
   let redraw;
   const read = async (/** @type {AbortSignal} */ requestSignal) =>
@@ -59,29 +68,31 @@ export function open(root, { signal }) {
     redraw = undefined;
     await panel.show(read, (status, body) => {
       if (isPoll) spanRate = status.spans_per_second;
-      redraw = () => draw(body, status, retention, spanRate, [...memberWarnings(members), ...warningsOfSenders]);
+      redraw = () => draw(body, status, retention, spanRate, [...memberWarnings(members), ...warningsOfSenders], [...unchecked]);
       redraw();
     });
   };
   // Fetched separately from the status, which is needed most when queries are slow or fail.
   const fetchRetention = async () => {
     retention = (await fetchJson('retention', {}, { signal }).catch(() => null))?.value ?? null;
-    if (retention) redraw?.();
+    finishCheck('retention', retention);
   };
   const fetchMembers = async () => {
     // The status panel reports a failing server or a missing permission.
-    members = (await fetchJson('federation', {}, { signal }).catch(() => null))?.value.members ?? members;
+    const response = await fetchJson('federation', {}, { signal }).catch(() => null);
+    members = response?.value.members ?? members;
     setChildren(membersBox, memberTable(members));
-    if (members.length > 0) redraw?.();
+    finishCheck('federation', response);
   };
   const readSenders = async (/** @type {AbortSignal} */ requestSignal) =>
     /** @type {Senders} */ ((await fetchJson('ui/senders', {}, { signal: requestSignal })).value);
-  const showSenders = () =>
-    sendersPanel.show(readSenders, (senders, body) => {
+  const showSenders = async () => {
+    const shown = await sendersPanel.show(readSenders, (senders, body) => {
       setChildren(body, senderTable(senders));
       warningsOfSenders = senderWarnings(senders);
-      redraw?.();
     });
+    finishCheck('senders', shown);
+  };
   void show(false);
   void fetchRetention();
   void fetchMembers();
@@ -102,11 +113,12 @@ export function open(root, { signal }) {
  * @param {RetentionOverview | null} retention
  * @param {number | null | undefined} spanRate Spans per second, once they are measured
  * @param {Status['warnings']} otherWarnings
+ * @param {string[]} unchecked The parts whose problems are unknown
  */
-function draw(body, status, retention, spanRate, otherWarnings) {
+function draw(body, status, retention, spanRate, otherWarnings, unchecked) {
   // The status has newer information about object storage.
   const retentionWarnings = (retention?.warnings ?? []).filter(({ runbook }) => runbook !== 'VtBucketFailing');
-  const allWarnings = [...status.warnings, ...retentionWarnings, ...otherWarnings];
+  const allWarnings = [...status.warnings, ...retentionWarnings, ...rejectionWarnings(status), ...otherWarnings];
   setChildren(
     body,
     make(
@@ -115,7 +127,7 @@ function draw(body, status, retention, spanRate, otherWarnings) {
       make('h1', {}, 'Status'),
       make('span', { class: 'second' }, `vt ${status.version} (${status.commit}), updated at ${formatDateTime(fromMs(Date.now()))}`),
     ),
-    allWarnings.length ? warnings(allWarnings) : verdict(status),
+    allWarnings.length ? warnings(allWarnings) : verdict(unchecked),
     make(
       'dl',
       { class: 'figures' },
@@ -135,7 +147,9 @@ function draw(body, status, retention, spanRate, otherWarnings) {
       status.nodes.length > 0 &&
         figure(
           'Retention',
-          status.retention_days === null ? 'ever' : [threeDigits(status.retention_days).replace(/\.0+$|(?<=\.\d)0$/, ''), small(' days')],
+          status.retention_days === null
+            ? small('unknown')
+            : [threeDigits(status.retention_days).replace(/\.0+$|(?<=\.\d)0$/, ''), small(' days')],
           describeTimes(status.times),
         ),
       retention?.kinds.some(({ kept }) => kept !== 'whole') && storageFigure(retention),
@@ -146,22 +160,27 @@ function draw(body, status, retention, spanRate, otherWarnings) {
   );
 }
 
-/** The line that replaces the warnings if there are none. @param {Status} status */
-function verdict(status) {
-  if (status.rejected.length || status.rejected_requests.length)
-    return warnings([{ text: 'spans have been rejected since startup: see "Rejected" below', runbook: '' }]);
-  const text = status.spans_taken === null ? 'No storage or quota problems detected.' : 'No problems detected.';
-  return make('p', { class: 'well' }, icon('check'), text);
+/** The line that replaces the warnings if there are none. @param {string[]} unchecked */
+function verdict(unchecked) {
+  if (unchecked.length > 0) return make('p', { class: 'well second' }, `Not checked yet: ${unchecked.join(', ')}.`);
+  return make('p', { class: 'well' }, icon('check'), 'No problems detected.');
+}
+
+/** @param {Status} status */
+function rejectionWarnings({ rejected, rejected_requests: rejectedRequests }) {
+  if (rejected.length + rejectedRequests.length === 0) return [];
+  return [{ text: 'spans have been rejected since startup: see "Rejected" below', runbook: '' }];
 }
 
 /** @param {Status} status */
 function rejectedFigure({ spans_taken: accepted, rejected, rejected_requests: rejectedRequests }) {
-  if (accepted === null) return figure('Rejected', small('unknown here'), 'see "Senders" below, and the metrics of the insert nodes');
   const spans = rejected.reduce((sum, item) => sum + item.spans, 0);
   const requests = rejectedRequests.reduce((sum, item) => sum + item.requests, 0);
+  if (accepted === null && requests === 0)
+    return figure('Rejected', small('unknown here'), 'see "Senders" below, and the metrics of the insert nodes');
   const totals = [spans && pluralize(spans, 'span'), requests && pluralize(requests, 'request')].filter(Boolean);
   const reasons = [
-    ...rejected.map((item) => `${item.reason}: ${count(item.spans)}`),
+    ...rejected.map((item) => `${SPAN_REASONS[item.reason] ?? item.reason}: ${count(item.spans)}`),
     ...rejectedRequests.map((item) => `${item.limit}: ${pluralize(item.requests, 'request')}`),
   ];
   return figure('Rejected', totals.length ? make('span', { class: 'failed' }, totals.join(', ')) : '0', reasons.join(', '));
@@ -181,7 +200,7 @@ function trashFigure({ first_day: first, last_day: last, spans, bytes: size, unt
   return figure(
     'In the trash',
     first === last ? first : `${first} to ${last}`,
-    `${amount}: hidden from queries, and deleted after ${end}. "vtctl settings" shows how to restore them`,
+    `${amount}: hidden from queries, and deleted after ${end}. Covers all tenants: "vtctl settings" and "vtctl tenants" show how to restore them`,
   );
 }
 
@@ -289,7 +308,8 @@ function nodeState(node) {
     !node.is_in_sync && 'out of sync',
     node.store?.is_read_only && 'read-only',
     node.store?.damaged && `${pluralize(node.store.damaged, 'block')} corrupt`,
-    node.state !== 'active' && node.state,
+    node.state === 'draining' && 'draining',
+    node.state === 'away' && 'down',
   ].filter(Boolean);
   return problems.length ? make('span', { class: 'warning' }, problems.join(', ')) : 'in sync';
 }

@@ -5,6 +5,7 @@ import { make } from '../shared/dom.js';
 import { count, duration, formatPercent, pluralize } from '../shared/format.js';
 import { table } from '../shared/table.js';
 import { formatDateTime } from '../shared/time.js';
+import { rejectedExportTable } from './rejections.js';
 
 /** @typedef {import('./types.js').Senders} Senders */
 /** @typedef {import('./types.js').Sender} Sender */
@@ -15,20 +16,46 @@ export function senderTable(senders) {
   const rows = senders.senders.map((sender) => row(sender, senders));
   return [
     ...caveats(senders).map((text) => make('p', { class: 'note warning' }, text)),
+    rejectedExportTable(senders.rejected_requests),
     rows.length > 0 &&
       make('div', { class: 'scroll', tabindex: '0', role: 'group', 'aria-label': 'Table of senders' }, table(null, columns, rows)),
     make('p', { class: 'note' }, footnote(senders)),
   ];
 }
 
-/** Warnings for the top of the page, about the problems that make spans disappear. @param {Senders} senders */
-export function senderWarnings({ senders }) {
-  const rejected = senders.filter((sender) => sender.rejections.length).length;
-  const ahead = senders.filter((sender) => sender.future_span).length;
-  const texts = [];
-  if (rejected) texts.push(`spans of ${pluralize(rejected, 'service')} were rejected`);
-  if (ahead) texts.push(`spans of ${pluralize(ahead, 'service')} start in the future, where searches of recent time miss them`);
-  return texts.map((text) => ({ text: `${text}: see "Senders" below`, runbook: '' }));
+/** Warnings for the top of the page: every problem that the tables show, and what they could not check. @param {Senders} senders */
+export function senderWarnings(senders) {
+  /** @param {(sender: Sender) => unknown} hasProblem @param {(services: string) => string} describe */
+  const ofServices = (hasProblem, describe) => {
+    const affected = senders.senders.filter(hasProblem).length;
+    return affected > 0 && describe(pluralize(affected, 'service'));
+  };
+  const addresses = new Set(senders.rejected_requests.map(({ address }) => address)).size;
+  const texts = [
+    addresses > 0 && `requests of ${pluralize(addresses, 'sender')} were rejected`,
+    ofServices(
+      (sender) => sender.rejections.length,
+      (services) => `spans of ${services} were rejected`,
+    ),
+    ofServices(
+      (sender) => sender.future_span,
+      (services) => `spans of ${services} start in the future, where searches of recent time miss them`,
+    ),
+    ofServices(
+      (sender) => sender.state === 'quiet',
+      (services) => `no recent spans from ${services}, which may be idle or down, or have a clock that is behind`,
+    ),
+    ofServices(
+      (sender) => sender.clock_offset,
+      (services) => `clock offset in ${services}`,
+    ),
+    ofServices(
+      (sender) => sender.missing_parents,
+      (services) => `spans of ${services} have missing parents`,
+    ),
+    caveats(senders).length > 0 && 'the senders could be checked only in part',
+  ];
+  return texts.flatMap((text) => (text ? [{ text: `${text}: see "Senders" below`, runbook: '' }] : []));
 }
 
 /** Says what the table cannot show. @param {Senders} senders */
@@ -48,7 +75,7 @@ function footnote({ senders, omitted, rejections, error }) {
     senders.length === 0 && error === null && 'The selected tenant has no spans from the last day.',
     omitted > 0 && `Not shown: ${pluralize(omitted, 'more service')}.`,
     rejections.reporting_nodes > 0 &&
-      `Rejections are those reported by ${pluralize(rejections.reporting_nodes, 'node')}, without requests that were rejected as a whole.`,
+      `Rejections are those reported by ${pluralize(rejections.reporting_nodes, 'node')}. The service of a rejected request is unknown.`,
     senders.length > 0 && 'Missing parents and small clock offsets come from a sample of traces that are 2 to 60 minutes old.',
   ];
   return sentences.filter(Boolean).join(' ');
@@ -58,6 +85,7 @@ function footnote({ senders, omitted, rejections, error }) {
 function row(sender, senders) {
   const now = BigInt(senders.now);
   const { reporting_nodes: reporting, silent_nodes: silent } = senders.rejections;
+  const mayHaveRejections = silent > 0 || senders.rejections.is_truncated || senders.rejected_requests.length > 0;
   const storedCell = (/** @type {import('../shared/dom.js').Child | import('../shared/dom.js').Child[]} */ content) =>
     make('td', {}, senders.error === null ? content : muted('unknown'));
   return make(
@@ -65,7 +93,11 @@ function row(sender, senders) {
     {},
     make('th', { scope: 'row' }, serviceName(sender)),
     storedCell(lastSpan(sender, now)),
-    make('td', {}, sender.rejections.length ? rejectionList(sender) : muted(reporting === 0 ? 'unknown' : silent ? 'none known' : 'none')),
+    make(
+      'td',
+      {},
+      sender.rejections.length ? rejectionList(sender) : muted(reporting === 0 ? 'unknown' : mayHaveRejections ? 'none known' : 'none'),
+    ),
     storedCell(missingParents(sender)),
     storedCell(clockOffset(sender, now)),
   );

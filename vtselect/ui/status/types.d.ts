@@ -12,6 +12,7 @@ export interface Status {
   queries_running: number;
   queries_refused: number;
   queries_slow: number;
+  /** Of the selected tenant; `null` while the cluster state is unknown. */
   retention_days: number | null;
   /** Nanoseconds since 1970, `null` where there is no span. `error` says why they are not known. */
   times: { earliest: string | null; latest: string | null; error: string | null };
@@ -53,10 +54,22 @@ export interface Senders {
   senders: Sender[];
   /** Number of further services. */
   omitted: number;
+  /** Latest first. */
+  rejected_requests: RejectedExport[];
   /** Which nodes the rejections come from. They are unknown if no node is reporting. */
   rejections: { reporting_nodes: number; silent_nodes: number; is_truncated: boolean };
   /** Why stored spans could not be read. The rows then have only rejections. */
   error: string | null;
+}
+
+/** The export requests from one address that were rejected as a whole with the same status. */
+export interface RejectedExport {
+  address: string;
+  /** `null` if the requests did not pass access control. */
+  tenant: string | null;
+  status: number;
+  requests: number;
+  last_at: string;
 }
 
 export interface Sender {

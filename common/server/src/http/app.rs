@@ -6,10 +6,12 @@ use super::cors::CorsPolicy;
 use super::known_apis::RequestSummary;
 use super::path::{NormalizedUri, PathPrefix, redirect_into_directory};
 use super::path_hints::{PathHints, PathMatch};
-use super::rejections::{RejectedRequestLog, count_rejection, register_lost_request_counters};
+use super::rejected_exports::RejectedExports;
+use super::rejections::{RejectedRequestLog, count_rejection, is_span_export, register_lost_request_counters};
 use crate::access::{AllowedOrigin, AuthGate};
 use crate::audit::AuditLog;
 use crate::original_uri::OriginalRequestUri;
+use crate::tenancy::tenant_from_headers;
 use axum::Router;
 use axum::extract::Request;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
@@ -17,6 +19,7 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::Response;
 use common_base::error_code::ErrorCode;
 use common_base::rpc_status::{BodyFormat, RequestRejection};
+use common_model::time::UnixNanos;
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -32,6 +35,7 @@ pub struct HttpApp {
     audit: Option<AuditLog>,
     cors: Arc<CorsPolicy>,
     rejection_log: Arc<RejectedRequestLog>,
+    rejected_exports: RejectedExports,
     hints: PathHints,
     /// The redirect target for the root path.
     home: Option<&'static str>,
@@ -63,6 +67,7 @@ impl HttpApp {
             audit: None,
             cors: Arc::default(),
             rejection_log: Arc::default(),
+            rejected_exports: RejectedExports::default(),
             home: None,
         }
     }
@@ -76,6 +81,14 @@ impl HttpApp {
     /// Explains misdirected requests with `hints`, which know the other listeners of the process.
     pub(crate) fn with_hints(self, hints: PathHints) -> Self {
         Self { hints, ..self }
+    }
+
+    /// Counts rejected exports in `rejected_exports`, which all listeners of the process share.
+    pub(crate) fn with_rejected_exports(self, rejected_exports: RejectedExports) -> Self {
+        Self {
+            rejected_exports,
+            ..self
+        }
     }
 
     /// Puts `gate` in front of the routes.
@@ -151,12 +164,13 @@ impl HttpApp {
 
     /// Routes the request if it passes access control. `peer` is the remote address of the connection.
     async fn authorize_and_route(mut self, mut request: Request, peer: Option<IpAddr>) -> Result<Response, Infallible> {
-        let summary = RequestSummary::new(&request);
+        let mut summary = RequestSummary::new(&request);
         if let Some(gate) = &self.gate
             && let Err(rejection) = Box::pin(gate.admit(&mut request, peer)).await
         {
             return Ok(self.explain(&summary, *rejection, RejectedBy::AccessControl));
         }
+        summary.tenant = tenant_from_headers(request.headers()).ok();
         let watch = self.gate.as_ref().and_then(|gate| gate.watch(&request, peer));
         let end = watch.map(|watch| Box::pin(watch.wait_until_ended()));
         let handler = self.router.call(request);
@@ -180,11 +194,13 @@ impl HttpApp {
             (None, StatusCode::METHOD_NOT_ALLOWED) => wrong_method(&request.method, request.path()),
             (None, _) => return response,
         };
-        let permissions = self
-            .gate
-            .as_deref()
-            .map(AuthGate::permissions)
-            .filter(|_| rejected_by == RejectedBy::AccessControl);
+        let permissions = self.gate.as_deref().map(AuthGate::permissions);
+        if is_span_export(request, permissions) {
+            let sender = request.sender.map(|sender| sender.ip());
+            self.rejected_exports
+                .record(request.tenant, sender, rejection.http, UnixNanos::now());
+        }
+        let permissions = permissions.filter(|_| rejected_by == RejectedBy::AccessControl);
         let is_unlisted = permissions.is_some_and(|permissions| permissions.longest_match(request.path()).is_none());
         let path = match rejected_by {
             RejectedBy::PathPrefix => PathMatch::OutsidePrefix,

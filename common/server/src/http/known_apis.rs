@@ -5,6 +5,7 @@ use crate::access::is_below;
 use axum::extract::Request;
 use axum::http::{Method, Uri};
 use common_base::rpc_status::BodyFormat;
+use common_model::ids::TenantId;
 use std::net::SocketAddr;
 
 /// The name of the listener of `--httpListenAddr`.
@@ -16,6 +17,8 @@ pub(super) struct RequestSummary {
     pub uri: Uri,
     pub format: BodyFormat,
     pub sender: Option<SocketAddr>,
+    /// Known once the request has passed access control.
+    pub tenant: Option<TenantId>,
 }
 
 /// An API, and where it is served.
@@ -238,6 +241,7 @@ impl RequestSummary {
             uri: request.uri().clone(),
             format: BodyFormat::from_headers(request.headers()),
             sender: PeerAddr::from_extensions(request.extensions()),
+            tenant: None,
         }
     }
 

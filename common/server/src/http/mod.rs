@@ -25,6 +25,7 @@ mod path;
 mod path_hints;
 mod peer;
 mod public_metrics;
+mod rejected_exports;
 mod rejections;
 mod request_target;
 pub mod serve;
@@ -53,6 +54,7 @@ pub use operational::{OPERATIONAL_REQUIRED_PERMISSIONS, OperationalState, health
 pub use path::{PathPrefix, PathPrefixError, redirect_into_directory};
 pub(crate) use path_hints::ListenerDirectory;
 pub use peer::{DisplayPeer, PeerAddr};
+pub use rejected_exports::RejectedExports;
 pub use rejections::{count_lost_request, lost_request_counter};
 pub use serve::{HttpListener, serve};
 pub use stream_failure::append_stream_errors;

@@ -48,13 +48,20 @@ pub fn count_lost_request(status: StatusCode) {
     }
 }
 
+/// True if the request sends spans, whether or not its path has a route.
+pub(super) fn is_span_export(request: &RequestSummary, permissions: Option<&RoutePermissions>) -> bool {
+    // The paths of some queries end like those of exports.
+    let route = permissions.and_then(|permissions| permissions.longest_match(request.path()));
+    route.is_none_or(|(_, requirement)| requirement == AccessRequirement::Permission(Permission::Insert))
+        && request.api_of_unknown_path().is_some_and(KnownApi::receives_spans)
+}
+
 /// Counts a request that was rejected with `status` before it reached a handler.
 pub(super) fn count_rejection(request: &RequestSummary, permissions: Option<&RoutePermissions>, status: StatusCode) {
     let insert_route = permissions
         .and_then(|permissions| permissions.longest_match(request.path()))
         .filter(|(_, requirement)| *requirement == AccessRequirement::Permission(Permission::Insert));
-    let is_export = request.api_of_unknown_path().is_some_and(KnownApi::receives_spans);
-    if is_export || (insert_route.is_some() && request.method == Method::POST) {
+    if is_span_export(request, permissions) || (insert_route.is_some() && request.method == Method::POST) {
         count_lost_request(status);
     }
     let label = insert_route.filter(|(prefix, _)| prefix.len() > 1);

@@ -8,8 +8,9 @@ use crate::access::{
 use crate::audit::AuditLog;
 use crate::http::{
     ConnectionLimits, CorsPolicy, HttpApp, HttpConfig, HttpListener, ListenerDirectory, MAIN_LISTENER,
-    OPERATIONAL_REQUIRED_PERMISSIONS, OperationalState, PathPrefix, ServerLifecycle, ServerPhase, audit_admin_requests,
-    guard_admin_requests, health_router, openapi_router, operational_router, require_admin_token, serve,
+    OPERATIONAL_REQUIRED_PERMISSIONS, OperationalState, PathPrefix, RejectedExports, ServerLifecycle, ServerPhase,
+    audit_admin_requests, guard_admin_requests, health_router, openapi_router, operational_router, require_admin_token,
+    serve,
 };
 use crate::tenancy::{TenantNameBinder, TenantNameStore, TenantRegistry};
 use axum::Router;
@@ -39,6 +40,7 @@ pub struct ServerProcess {
     tenants: Option<HotReloaded<TenantRegistry>>,
     name_binder: Option<Arc<TenantNameBinder>>,
     cors: CorsPolicy,
+    rejected_exports: RejectedExports,
     home: Option<&'static str>,
     /// Describes the routes of the main listener, except the operational endpoints.
     openapi: OpenApi,
@@ -74,6 +76,7 @@ impl ServerProcess {
             allowed_hosts: Arc::new(AllowedHosts::load(&config.access.http_host_names)),
             tenants: None,
             name_binder: None,
+            rejected_exports: RejectedExports::default(),
             cors: CorsPolicy::default(),
             home: None,
             openapi: OpenApi::default(),
@@ -164,6 +167,11 @@ impl ServerProcess {
     /// Returns the metrics of the process.
     pub fn metrics(&self) -> &MetricsRegistry {
         &self.operational.metrics
+    }
+
+    /// Returns the export requests that the listeners of this process have recently rejected.
+    pub fn rejected_exports(&self) -> &RejectedExports {
+        &self.rejected_exports
     }
 
     /// Returns the tenant names, if they are configured.
@@ -265,6 +273,7 @@ impl ServerProcess {
                     .with_name_binder(self.name_binder.clone()),
             )
             .with_audit_log(self.audit.clone())
+            .with_rejected_exports(self.rejected_exports.clone())
             .with_cors(self.cors.clone())
     }
 

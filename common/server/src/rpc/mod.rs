@@ -43,7 +43,7 @@ pub use guard::{CallerCheck, with_auth};
 pub use node::{NodeHandshake, RELAY_GENERATION, StorageNodeClient};
 pub use nodes::NodeClientPool;
 pub use notices::{EXCHANGE_TIMEOUT, NoticeExchange, NoticeTopic};
-pub use rejections::{REJECTION_REPORT_INTERVAL, RejectionReport, ServiceRejection};
+pub use rejections::{REJECTION_REPORT_INTERVAL, RejectionReport, RequestRejections, ServiceRejection};
 pub use secrets::SharedSecret;
 pub use state::{lease_from_proto, lease_to_proto, state_frame, state_from_frame};
 pub use tenant_messages::tenant_usage_to_proto;

@@ -19,6 +19,8 @@ pub struct RejectionReport {
     /// True if the process keeps no more entries, so that older ones may have been evicted.
     #[prost(bool, tag = "18")]
     pub is_full: bool,
+    #[prost(message, repeated, tag = "19")]
+    pub requests: Vec<RequestRejections>,
 }
 
 /// The spans of one service that were rejected with the same message.
@@ -34,6 +36,25 @@ pub struct ServiceRejection {
     pub message: String,
     #[prost(uint64, tag = "4")]
     pub spans: u64,
+    /// The time of the latest rejection, in nanoseconds since the Unix epoch.
+    #[prost(uint64, tag = "5")]
+    pub last_at: u64,
+}
+
+/// The export requests from one address that were rejected as a whole with the same status.
+#[derive(Clone, PartialEq, Message)]
+pub struct RequestRejections {
+    /// `None` if the requests did not pass access control.
+    #[prost(uint64, optional, tag = "1")]
+    pub tenant: Option<u64>,
+    /// The IP address of the connection. Empty if it is unknown.
+    #[prost(string, tag = "2")]
+    pub address: String,
+    /// The HTTP status, or its equivalent for gRPC. The message is left out, because it may quote the request.
+    #[prost(uint32, tag = "3")]
+    pub status: u32,
+    #[prost(uint64, tag = "4")]
+    pub requests: u64,
     /// The time of the latest rejection, in nanoseconds since the Unix epoch.
     #[prost(uint64, tag = "5")]
     pub last_at: u64,

@@ -1,7 +1,8 @@
 //! The `senders` endpoint: for each service of the request's tenant, the last span, rejected spans, missing parents and
-//! the clock offset.
+//! the clock offset. It also lists the addresses whose requests were rejected as a whole.
 
 mod rejections;
+mod requests;
 mod rows;
 #[cfg(test)]
 mod tests;
@@ -10,13 +11,15 @@ use super::UiApi;
 use super::error::UiApiError;
 use super::request::UiRequest;
 use crate::limit_caveat::report_limit;
-use axum::Json;
 use axum::extract::State;
+use axum::{Extension, Json};
 use common_model::time::UnixNanos;
 use common_plan::contract::CaveatReason;
 use common_plan::query::{QueryPlan, SpanFilter};
 use common_plan::schedule::while_blocked;
+use common_server::access::Principal;
 use rejections::{RejectionCoverage, TenantRejections};
+use requests::RejectedRequestsRow;
 use rows::SenderRow;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -36,13 +39,18 @@ pub(super) struct SendersResponse {
     senders: Vec<SenderRow>,
     /// Number of further services
     omitted: usize,
+    rejected_requests: Vec<RejectedRequestsRow>,
     rejections: RejectionCoverage,
     /// Why the stored spans could not be read. The rows then have only rejections
     error: Option<String>,
 }
 
 /// `GET /select/ui/senders`.
-pub(super) async fn senders(State(api): State<Arc<UiApi>>, request: UiRequest) -> Json<SendersResponse> {
+pub(super) async fn senders(
+    State(api): State<Arc<UiApi>>,
+    principal: Option<Extension<Principal>>,
+    request: UiRequest,
+) -> Json<SendersResponse> {
     let (stored, reports) = tokio::join!(
         inspect_stored_spans(&api, &request),
         rejections::read_reports(&api.process.storage)
@@ -59,10 +67,12 @@ pub(super) async fn senders(State(api): State<Arc<UiApi>>, request: UiRequest) -
         report_limit(&format!("only {MAX_ROWS} of {} senders are listed", senders.len()));
     }
     senders.truncate(MAX_ROWS);
+    let only_tenant = request.sole_visible_tenant(principal.as_deref());
     Json(SendersResponse {
         now: now.0.to_string(),
         senders,
         omitted,
+        rejected_requests: requests::build_rows(rejections.requests, only_tenant),
         rejections: rejections.coverage,
         error,
     })

@@ -3,7 +3,7 @@
 use crate::ui::UiStorageBackend;
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
-use common_server::rpc::{NoticeExchange, NoticeTopic, REJECTION_REPORT_INTERVAL, RejectionReport};
+use common_server::rpc::{NoticeExchange, NoticeTopic, REJECTION_REPORT_INTERVAL, RejectionReport, RequestRejections};
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -36,6 +36,8 @@ pub(super) struct TenantRejections {
     /// The latest rejection of each service comes first
     pub(super) by_service: BTreeMap<Arc<str>, Vec<RejectionTotal>>,
     pub(super) coverage: RejectionCoverage,
+    /// The requests that were rejected as a whole, by any node and for any tenant
+    pub(super) requests: Vec<RequestRejections>,
 }
 
 /// Returns reports with the ids of their senders. They have the entries of all tenants.
@@ -51,7 +53,7 @@ pub(super) async fn read_reports(storage: &UiStorageBackend) -> Vec<(u64, Reject
 }
 
 impl TenantRejections {
-    /// Adds up the entries of `tenant`, and drops those of all other tenants.
+    /// Adds up the rejected spans of `tenant`, and drops those of all other tenants.
     pub(super) fn from_reports(mut reports: Vec<(u64, RejectionReport)>, tenant: TenantId, now: UnixNanos) -> Self {
         // Each storage node returns its own copy of a report. Select nodes publish empty ones.
         reports.retain(|(_, report)| report.created_at > 0);
@@ -67,6 +69,7 @@ impl TenantRejections {
                 found.coverage.reporting_nodes += 1;
             }
             found.coverage.is_truncated |= report.is_full;
+            found.requests.extend(report.requests);
             for entry in report.rejections.into_iter().filter(|entry| entry.tenant == tenant.0) {
                 let added = RejectionTotal {
                     message: entry.message,
@@ -111,7 +114,7 @@ mod tests {
         RejectionReport {
             created_at,
             rejections: vec![entry],
-            is_full: false,
+            ..RejectionReport::default()
         }
     }
 

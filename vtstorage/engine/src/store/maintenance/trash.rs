@@ -4,7 +4,7 @@
 use crate::store::inner::StoreInner;
 use crate::store::memory::view::StoreView;
 use crate::store::policy::variants::VariantSelector;
-use common_cluster::{CountdownTick, TrashBatch, TrashStats};
+use common_cluster::{CountdownTick, TrashBatch, TrashState, TrashStats};
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
@@ -113,10 +113,42 @@ impl StoreInner {
         })
     }
 
-    /// Returns statistics of the local data in the whole trash.
+    /// Returns statistics of the local data in the trash of all tenants.
     pub(crate) fn trash_stats(&self) -> Option<TrashStats> {
         let trash = self.retention_floor.trash();
         let stats = trash.batches().iter().filter_map(|batch| self.trash_batch_stats(batch));
-        stats.reduce(TrashStats::merge)
+        stats.chain(self.tenant_trash_stats(&trash)).reduce(TrashStats::merge)
+    }
+
+    /// Returns statistics of the spans that only a tenant's own retention or quota has moved to the trash.
+    fn tenant_trash_stats(&self, default_trash: &TrashState) -> Option<TrashStats> {
+        let overrides = self.retention_floor.tenants();
+        let batches = || overrides.trash_states().flat_map(TrashState::batches);
+        let start = batches().map(|batch| batch.days.start).min()?;
+        let end = batches().map(|batch| batch.days.end).max()?;
+        let counts = self.spans_by_tenant_and_day(&(start..end), |tenant| overrides.get(tenant).is_some());
+        let trashed = counts.into_iter().filter_map(|((tenant, day), spans)| {
+            let has_day = |batch: &TrashBatch| batch.days.contains(&day);
+            // The default trash also counts the tenants that have only a quota.
+            if overrides.retention_days(tenant).is_none() && default_trash.batches().iter().any(has_day) {
+                return None;
+            }
+            let batch = overrides
+                .get(tenant)?
+                .trash
+                .batches()
+                .iter()
+                .find(|batch| has_day(batch))?;
+            Some(TrashStats {
+                first_day: day,
+                last_day: day,
+                spans,
+                bytes: 0,
+                until: self.trash_deadline(batch),
+            })
+        });
+        let stats = trashed.reduce(TrashStats::merge)?;
+        let bytes = self.estimate_bytes(&(stats.first_day..stats.last_day + 1), stats.spans);
+        Some(TrashStats { bytes, ..stats })
     }
 }
