@@ -158,7 +158,7 @@ fn the_dry_run_lists_the_values_that_matched() {
 #[test]
 fn a_filter_erases_only_what_a_search_with_it_finds() {
     let server = ServerOptions::default().start();
-    send(&server, 1, now());
+    send(&server, 1, now() - DAY);
     for filter in [
         "options(global_filter=(kind:=3)) name:=get",
         "options(time_offset=1d) _time:1h",
@@ -166,12 +166,20 @@ fn a_filter_erases_only_what_a_search_with_it_finds() {
         let rejected = run_vtctl(&server, &["erase", "spans", "--logsql", filter, "--count=2", "--yes"]);
         assert!(rejected.stderr.contains("write them as conditions"), "{rejected:?}");
     }
-    // Spans store the kind as a number, so without a translation this would match both.
+    // Only a span before the time range satisfies the subquery.
+    let later = now();
+    send(&server, 2, later);
+    let filter = format!("name:in(trace_id:={:032x} | fields name)", 1);
+    let start = later.to_string();
+    let preview = run_vtctl_ok(&server, &["erase", "spans", "--logsql", &filter, "--start", &start]);
+    assert!(preview.contains("No stored data matches"), "{preview}");
+
+    // Spans store the kind as a number, so without a translation this would match every span.
     run_vtctl_ok(
         &server,
-        &["erase", "spans", "--logsql", "!kind:=server", "--count=1", "--yes"],
+        &["erase", "spans", "--logsql", "!kind:=server", "--count=2", "--yes"],
     );
-    assert_eq!(span_kinds(&server), "2");
+    assert_eq!(span_kinds(&server), "22");
 }
 
 #[test]

@@ -16,14 +16,12 @@ use common_model::span::{SpanKind, StatusCode as SpanStatusCode};
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
 use common_plan::contract::{CaveatReason, QueryError};
-use common_plan::query::scalar::format_rfc3339;
 use common_plan::query::traces::{MatchedSpan, SummariesQuery};
 use common_plan::query::{Column, SpanExpr, SpanField, TraceOrder};
 use std::sync::Arc;
 use tokio::runtime::Handle;
 use vtselect_logsql::ast::LogsqlFilter;
 use vtselect_logsql::exec::{ExecError, RowBlock, RowDemand};
-use vtselect_logsql::plan::split_filter;
 use vtselect_logsql::{ParseContext, parse_query, parse_user_query};
 use vtselect_runner::query::QuerySession;
 
@@ -142,13 +140,13 @@ impl EraseApi {
         let context = ParseContext { now, zone_offset };
         let filter = parse_erasure_filter(text, &context)
             .map_err(|error| ErasureApiError::bad_request(format!("query: {error}")))?;
-        let query = parse_query(
-            &format!("{} | fields {SPAN_IDENTITY_FIELDS}", time_filter_text(params.range)),
-            &context,
-        );
+        let query = parse_query(&format!("* | fields {SPAN_IDENTITY_FIELDS}"), &context);
         let mut query = query.map_err(|error| ErasureApiError::internal(format!("query: {error}")))?;
-        query.filter = LogsqlFilter::and(vec![query.filter, filter]);
-        let conditions = ValueConditions::from_logsql(&split_filter(&query.filter))?;
+        query.filter = filter;
+        // As in a search, the time range applies to subqueries too.
+        let signed = |time: UnixNanos| i64::try_from(time.0).unwrap_or(i64::MAX);
+        query.add_half_open_time_filter(signed(params.range.start), signed(params.range.end).saturating_add(1));
+        let conditions = ValueConditions::from_logsql(&query.filter)?;
 
         let _guard = session.cancel_guard();
         let request = LogsqlRequestContext {
@@ -208,16 +206,6 @@ fn to_listed_span(span: &MatchedSpan) -> ListedSpan {
         status: SpanStatusCode(code(1)),
     };
     ListedSpan::new(span.span_id, SpanKind(code(0)), span.start.0, span.duration, &span.name).with_ending(ending)
-}
-
-/// Returns a LogsQL time filter that covers at least `range`.
-fn time_filter_text(range: TimeRange) -> String {
-    let format_time = |time: UnixNanos| format_rfc3339(time.0.cast_signed());
-    if range.end == TimeRange::ALL.end {
-        format!("_time:>={}", format_time(range.start))
-    } else {
-        format!("_time:[{}, {}]", format_time(range.start), format_time(range.end))
-    }
 }
 
 fn add_rows(list: &mut ErasureList, rows: &RowBlock, range: TimeRange) -> Result<(), ExecError> {

@@ -6,12 +6,13 @@ use common_plan::contract::QueryError;
 use common_plan::query::eval::{self, ColumnValue, CompiledFilter};
 use common_plan::query::traces::{SpanSetStage, candidate_filter};
 use common_plan::query::{Column, QueryPlan, QueryShape, SpanField, SpanFilter};
-use vtselect_logsql::plan::SplitFilter;
+use vtselect_logsql::ast::{FieldTest, FilterValues, LogsqlFilter, Pipe};
+use vtselect_logsql::plan::split_filter;
 
 /// Receives a column, the text of a matching value, and the test that the text has passed.
 pub(super) type MatchVisitor<'v> = dyn FnMut(&Column, &str, &dyn Fn(&str) -> bool) + 'v;
 
-/// The span filters of a query. A LogsQL query has one, and a TraceQL query one for each `{ … }`.
+/// The span filters of a query. A TraceQL query has one for each `{ … }`.
 #[derive(Default)]
 pub(crate) struct ValueConditions {
     filters: Vec<ListedFilter>,
@@ -27,12 +28,9 @@ struct ListedFilter {
 }
 
 impl ValueConditions {
-    pub(crate) fn from_logsql(split: &SplitFilter) -> Result<Self, QueryError> {
-        let mut conditions = Self {
-            filters: Vec::new(),
-            has_unlisted: split.residual.is_some(),
-        };
-        conditions.add_filter(&split.pushed, split.range)?;
+    pub(crate) fn from_logsql(filter: &LogsqlFilter) -> Result<Self, QueryError> {
+        let mut conditions = Self::default();
+        conditions.add_logsql(filter)?;
         Ok(conditions)
     }
 
@@ -46,6 +44,28 @@ impl ValueConditions {
             }
         }
         Ok(conditions)
+    }
+
+    fn add_logsql(&mut self, filter: &LogsqlFilter) -> Result<(), QueryError> {
+        let split = split_filter(filter);
+        self.add_filter(&split.pushed, split.range)?;
+        let residual = match &split.residual {
+            Some(LogsqlFilter::And(parts)) => parts.as_slice(),
+            other => other.as_slice(),
+        };
+        for part in residual {
+            match part {
+                // This is how LogsQL tests another span of the same trace.
+                LogsqlFilter::Field(field, FieldTest::In(FilterValues::Query(subquery))) if field == "trace_id" => {
+                    self.add_logsql(&subquery.query.filter)?;
+                    let mut pipes = subquery.query.pipes.iter();
+                    self.has_unlisted |= pipes.any(|pipe| !matches!(pipe, Pipe::Fields(_)));
+                }
+                LogsqlFilter::Not(_) => {}
+                _ => self.has_unlisted = true,
+            }
+        }
+        Ok(())
     }
 
     fn add_filter(&mut self, filter: &SpanFilter, range: TimeRange) -> Result<(), QueryError> {

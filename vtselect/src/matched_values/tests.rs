@@ -4,7 +4,6 @@ use super::*;
 use common_model::span::{Resource, SpanEvent, SpanKind};
 use common_model::time::UnixNanos;
 use common_model::value::Attribute;
-use vtselect_logsql::plan::split_filter;
 use vtselect_logsql::{ParseContext, parse_filter};
 
 fn with_mail(mail: &str) -> Span {
@@ -16,8 +15,8 @@ fn with_mail(mail: &str) -> Span {
 }
 
 fn tally(filter: &str, spans: impl IntoIterator<Item = Span>, limit: usize) -> MatchedValues {
-    let split = split_filter(&parse_filter(filter, &ParseContext::at(0)).unwrap());
-    let mut tally = ValueTally::new(ValueConditions::from_logsql(&split).unwrap());
+    let filter = parse_filter(filter, &ParseContext::at(0)).unwrap();
+    let mut tally = ValueTally::new(ValueConditions::from_logsql(&filter).unwrap());
     for span in spans {
         tally.add(&span);
     }
@@ -72,6 +71,14 @@ fn spans_that_the_filter_excludes_add_no_value() {
     let spans = [with_mail("ann"), with_mail("joann"), late, client];
     let filter = r#""span_attr:mail":~"ann" !"span_attr:mail":=joann kind:=2 _time:<2020-01-01T00:00:00Z"#;
     assert_eq!(lines(&tally(filter, spans, 10)), ["1 span_attr:mail ann"]);
+}
+
+#[test]
+fn a_condition_on_another_span_of_the_trace_has_values_too() {
+    let filter = r#"name:=checkout trace_id:in("span_attr:mail":~"ann" | fields trace_id)"#;
+    let matched = tally(filter, [with_mail("joann"), with_mail("bob")], 10);
+    assert_eq!(lines(&matched), ["1 span_attr:mail joann"]);
+    assert!(!matched.truncated);
 }
 
 #[test]

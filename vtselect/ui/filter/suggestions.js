@@ -87,10 +87,12 @@ async function suggestValues(typed, fields, scope, known) {
  */
 export async function fetchMatchedValues(text, range, signal) {
   const params = { query: anyFieldContains(text), ...rangeParams(range), limit: MAX_MATCHED_VALUES, timeout: SEARCH_TIMEOUT };
-  /** @type {{ field: string, value: string, spans: number }[]} */
+  /** @type {{ field: string, value: string, spans: number, excerpt?: string }[]} */
   const values = (await fetchJson('logsql/matches', params, { signal, auxiliary: true })).value.values;
   // Services and operations are already listed.
+  // No field equals an excerpt, and the selected environment matches without containing the text.
   return values
+    .filter(({ value, excerpt }) => excerpt === undefined && value.toLowerCase().includes(text.toLowerCase()))
     .filter(({ field }) => isVisibleField(field) && field !== SERVICE && field !== 'name')
     .map(({ field, value, spans }) => ({ ...valueOption(field, value, spans), group: 'Values with this text' }));
 }
