@@ -212,12 +212,16 @@ pub fn merge_records(records: &[Span], indexes: &[usize]) -> Option<MergedSpan> 
         let rest = is_copy.then(|| lossy::without_converted_data(other, span));
         has_changed |= complete_from(span, rest.as_ref().unwrap_or(other));
     }
-    // A record without a weight comes from a full copy, which also has the spans that the weight represented.
+    // The lowest weight comes from the most complete copy, which also has spans that a higher weight represented.
     if let Some(span) = &mut completed
-        && span.weight() > 1
-        && selected.iter().any(|(_, record)| record.weight() == 1)
+        && let Some(lowest) = selected.iter().map(|(_, record)| record.weight()).min()
+        && lowest < span.weight()
     {
-        span.attributes.retain(|attribute| &*attribute.key != WEIGHT_KEY);
+        if lowest == 1 {
+            span.attributes.retain(|attribute| &*attribute.key != WEIGHT_KEY);
+        } else {
+            span.set_weight(lowest);
+        }
         has_changed = true;
     }
     Some(match completed.filter(|_| has_changed) {

@@ -82,6 +82,18 @@ fn the_last_update_of_a_running_span_wins() {
 }
 
 #[test]
+fn a_merged_span_has_the_lowest_weight_of_its_records() {
+    let sampled = |duration, weight| {
+        let mut span = record("job", duration, &[]);
+        span.set_weight(weight);
+        span
+    };
+    assert_merged(&sampled(30, 10), &sampled(60, 20), &sampled(60, 10));
+    assert_merged(&sampled(30, 20), &sampled(60, 10), &sampled(60, 10));
+    assert_merged(&record("job", 30, &[]), &sampled(60, 20), &record("job", 60, &[]));
+}
+
+#[test]
 fn two_partial_records_are_merged() {
     let first = Span {
         parent_span_id: Some(SpanId([3; 8])),
