@@ -284,7 +284,11 @@ async fn spans_count_twice_only_where_the_client_shows_the_caveat() {
         assert_eq!(get_accepting_caveats(&router, path).await.status, 200, "{path}");
     }
     assert_eq!(grpc_codes(&router).await, [Code::Unavailable; 2]);
-    for path in ["jaeger/api/services", "prometheus/api/v1/label/service/values"] {
+    for path in [
+        "jaeger/api/services",
+        "prometheus/api/v1/label/service/values",
+        "prometheus/api/v1/series?match[]=traces_service_graph_request_total",
+    ] {
         assert_eq!(get(&router, path).await.status, 200, "{path}");
     }
 }

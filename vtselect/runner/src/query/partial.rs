@@ -88,8 +88,9 @@ impl SpanSource for ExactSource {
         }
         // Other plans return a truncated trace with its own warning.
         let needs_whole_traces = plan.shape.needs_whole_traces();
-        // Duplicates do not change a list of values, but a search may have a condition on the number of spans.
-        let counts_spans = needs_whole_traces || self.kind == ResultKind::PlainNumbers;
+        // Duplicates change no list of values or edges, but a search may have a condition on the number of spans.
+        let has_trace_conditions = needs_whole_traces && !matches!(plan.shape, QueryShape::ServiceGraph(_));
+        let counts_spans = has_trace_conditions || self.kind == ResultKind::PlainNumbers;
         let caveats = context.caveats().clone();
         let parts = self.source.query(plan, context).await?;
         // A reader may stop after any part, and there may be none.
