@@ -141,8 +141,9 @@ struct MergeStep {
 
 impl MergePlan {
     fn new(worker: &BucketWorker, existing: &[RunBlock<'_>], added: &[RunBlock<'_>]) -> Result<Self, BucketError> {
+        let added_rows = added.iter().map(|block| block.entry.rows() as usize).sum();
         let mut plan = Self {
-            added: Vec::new(),
+            added: Vec::with_capacity(added_rows),
             steps: Vec::new(),
             step_bytes: worker.sizes.merge_step_bytes,
         };
