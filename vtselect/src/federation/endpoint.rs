@@ -142,7 +142,12 @@ impl MemberEndpoint for RemoteEndpoint {
         };
         let body = Bytes::from(request.encode_to_vec());
         let deadline = Instant::now() + time_limit;
-        let frames = self.begin(query.plan.tenant, body, deadline, &context).await?;
+        let frames = match self.begin(query.plan.tenant, body, deadline, &context).await {
+            Err(MemberFailure::UnsupportedPlan) if self.health.assume_older_than(schema) => {
+                return self.query(query.plan, context, call).await;
+            }
+            frames => frames?,
+        };
         let reader = ResultReader {
             member: self.member.clone(),
             frames,

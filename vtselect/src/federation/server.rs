@@ -15,7 +15,7 @@ use common_cluster::NodeResponsePart;
 use common_model::ids::TenantId;
 use common_plan::contract::{PlanOptions, QueryContext, QueryError};
 use common_plan::query::{QueryPlan, QueryShape};
-use common_plan::wire::WireSchema;
+use common_plan::wire::{WireSchema, result_adapter};
 use common_server::access::{AdminAccess, Permission, Principal};
 use common_server::reverse_proxy::NO_BUFFERING_HEADER;
 use common_server::rpc::proto::{AnswerEnd, AnswerFrame};
@@ -182,13 +182,15 @@ async fn send_result(
         is_lookup: plan.is_lookup,
     };
     let schema = plan.schema;
+    let adapt = result_adapter(&plan.plan, schema);
     let local = service.local_endpoint();
     let mut parts = session
         .stream_forwarded(local.as_ref(), plan.plan, plan.options, call)
         .await?;
     while let Some(part) = parts.try_next().await? {
         // Encoding a large part on the runtime would delay keepalives.
-        let frames = tokio::task::spawn_blocking(move || result_frames::frames(NodeResponsePart::Part(part), schema));
+        let frames =
+            tokio::task::spawn_blocking(move || result_frames::frames(NodeResponsePart::Part(adapt(part)), schema));
         let frames = frames.await.map_err(|error| QueryError::Storage(error.to_string()))??;
         for frame in frames {
             send(frame).await.map_err(|_| QueryError::Cancelled)?;

@@ -9,7 +9,7 @@ use common_model::time::UnixNanos;
 use common_plan::query::SpanFilter;
 use common_plan::query::traces::SpanSetStage;
 use vtselect_logsql::ast::{FieldTest, LogsqlFilter, LogsqlQuery};
-use vtselect_logsql::fields::{LogsqlField, guess_attribute_field, suggest_field};
+use vtselect_logsql::fields::{LogsqlField, guess_attribute_field, is_span_field_prefix, suggest_field};
 use vtselect_logsql::plan::split_filter;
 use vtselect_logsql::rewrite::InvalidComparison;
 use vtselect_logsql::{LogsqlParseError, ParseContext, parse_user_query, quote_if_needed};
@@ -94,6 +94,7 @@ fn validate_filter(filter: &LogsqlFilter) -> Result<(), RuleSearchError> {
             Err(RuleSearchError::TimeFilter)
         }
         LogsqlFilter::Field(_, FieldTest::Range(range)) if range.is_relative_time() => Err(RuleSearchError::TimeFilter),
+        LogsqlFilter::Field(name, _) if name.strip_suffix('*').is_some_and(is_span_field_prefix) => Ok(()),
         LogsqlFilter::Field(name, _) if LogsqlField::resolve(name) == LogsqlField::Absent => {
             let field = suggest_field(name).unwrap_or_else(|| guess_attribute_field(name));
             Err(RuleSearchError::UnknownField {
@@ -116,6 +117,14 @@ mod tests {
             compile_logsql("status_code:=2 | filter name:=pay | where duration:>1s").unwrap(),
             plain
         );
+    }
+
+    #[test]
+    fn a_rule_may_search_several_fields() {
+        for text in ["*:gold", r#""span_attr:tier*":gold"#] {
+            assert!(compile_logsql(text).unwrap().0.searches_fields(), "{text}");
+        }
+        assert!(compile_logsql("tier*:gold").is_err());
     }
 
     #[test]

@@ -41,10 +41,15 @@ impl ResultMetadata {
 /// together with the stream.
 pub(super) fn frames(
     parts: NodeResponseStream,
+    adapt: fn(QueryResult) -> QueryResult,
     schema: WireSchema,
     metadata: ResultMetadata,
     guards: impl Send + 'static,
 ) -> QueryFrameStream {
+    let parts = parts.map(move |part| match part {
+        Ok(NodeResponsePart::Part(result)) => Ok(NodeResponsePart::Part(adapt(result))),
+        other => other,
+    });
     let encoded = parts.map(move |part| encode(part, schema)).buffered(ENCODE_AHEAD_PARTS);
     let frames = encoded.flat_map(|frames| match frames {
         Ok(frames) => stream::iter(frames).map(Ok).left_stream(),

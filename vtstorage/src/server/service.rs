@@ -13,6 +13,7 @@ use common_cluster::{ClusterState, InsertNodeNotice, NodeId, NodeOperation, Peer
 use common_macros::boxed_async;
 use common_model::ids::TenantId;
 use common_plan::contract::{QueryError, QueryMemoryPool, WriteError};
+use common_plan::wire::result_adapter;
 use common_server::http::PeerAddr;
 use common_server::http::{ServerLifecycle, ServerPhase};
 use common_server::rpc::proto;
@@ -356,8 +357,9 @@ impl Storage for StorageService {
             .running_queries
             .register(tenant, caller, Box::new(describe), &context);
         let metadata = ResultMetadata::from_context(&context);
+        let adapt = result_adapter(&query.plan, schema);
         let parts = self.node.query(query, context).await.map_err(to_status)?;
-        let frames = result_stream::frames(parts, schema, metadata, (guard, permit, registration));
+        let frames = result_stream::frames(parts, adapt, schema, metadata, (guard, permit, registration));
         Ok(Response::new(result_stream::wait_for_first_frame(frames).await))
     }
 

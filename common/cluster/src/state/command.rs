@@ -1,11 +1,11 @@
 //! Commands of the replicated state machine. Every state change is exactly one command.
 
 use crate::{
-    BackupOwnerChange, ClusterId, ClusterSettings, CountdownTick, DiskLimit, DownsamplingChange, ErasureChange,
-    ExplicitFlags, FeatureLevel, LifecycleFlags, LossRegistry, MembersKey, NewMember, NodeId, NodeWeight,
-    PartitionReopening, PendingDiskLimit, ReaderAssignment, RemoteWriteLease, ResolvedFlags, SessionRevocations,
-    SlotOwners, SlotSet, SlownessChange, SplitBrainBranch, TenantChange, TieringChange, TransferSpec,
-    VerificationChange,
+    BackupOwnerChange, ClusterId, ClusterSettings, CountdownTick, DiskLimit, DownsamplingChange, DownsamplingRequest,
+    ErasureChange, ExplicitFlags, FeatureLevel, LifecycleFlags, LossRegistry, MembersKey, NewMember, NodeId,
+    NodeWeight, PartitionReopening, PendingDiskLimit, ReaderAssignment, RemoteWriteLease, ResolvedFlags,
+    SessionRevocations, SlotOwners, SlotSet, SlownessChange, SplitBrainBranch, TenantChange, TieringChange,
+    TransferSpec, VerificationChange,
 };
 use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
@@ -299,6 +299,12 @@ impl ClusterCommand {
             | Self::ReportReclaimed { .. }
             | Self::RecordLosses(_) => FeatureLevel::DURABILITY,
             Self::BindTenantName { .. } | Self::RevokeSessions(_) => FeatureLevel::ACCESS,
+            // An earlier release cannot decode such a rule.
+            Self::Downsampling(DownsamplingChange::Request(DownsamplingRequest::SetRules(Some(rules))))
+                if rules.search_fields() =>
+            {
+                FeatureLevel::ACCESS
+            }
             Self::Init { .. }
             | Self::AddMember(_)
             | Self::UpdateMember { .. }

@@ -36,7 +36,7 @@ impl FeatureLevel {
     /// Copies of lost spans are fetched before the loss is accepted. The state records losses, evictions and requests to
     /// reclaim space.
     pub const DURABILITY: Self = Self(14);
-    /// The state records ended sessions and the names of tenants.
+    /// The state records ended sessions and the names of tenants. Retention rules may search several fields.
     pub const ACCESS: Self = Self(15);
     /// The lowest level that a member must support. The leader raises a cluster to it before any other command, and
     /// a node uses no state below it, so only the later levels need checks.

@@ -67,6 +67,12 @@ impl RetentionRules {
             self.keep.iter().try_for_each(|rule| rule.search().map(drop))
         }
     }
+
+    /// True if a rule has a condition on several fields.
+    pub(super) fn search_fields(&self) -> bool {
+        let mut plans = self.keep.iter().filter_map(|rule| rule.search().ok());
+        plans.any(|plan| plan.searches_fields())
+    }
 }
 
 impl RetentionRule {

@@ -84,12 +84,22 @@ impl SpanFilter {
             }
         })
     }
+
+    /// Like [`Self::compile`], for spans of which only the columns that the filter names are read.
+    pub(super) fn compile_for_named_columns(&self) -> Result<CompiledFilter, QueryError> {
+        if self.searches_fields() {
+            return Err(QueryError::Invalid(
+                "a condition on several fields cannot be part of an expression or of a condition on the trace".into(),
+            ));
+        }
+        self.compile()
+    }
 }
 
 impl SpanExpr {
-    /// Compiles the nested filters. Fails on an invalid regular expression.
+    /// Compiles the nested filters. Fails on an invalid regular expression, and on a search in many fields.
     pub fn compile(&self) -> Result<CompiledExpr, QueryError> {
-        self.try_map(&mut SpanFilter::compile)
+        self.try_map(&mut SpanFilter::compile_for_named_columns)
     }
 }
 

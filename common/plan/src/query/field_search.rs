@@ -2,7 +2,9 @@
 
 use super::eval::{any_value, attributes};
 use super::text_filter::TextFilter;
-use super::{AttrLevel, Column, EVENT_FIELDS, LINK_FIELDS, SPAN_FIELDS, attribute_text};
+use super::{
+    AttrLevel, Column, EVENT_FIELDS, LINK_FIELDS, QueryPlan, QueryShape, SPAN_FIELDS, SpanFilter, attribute_text,
+};
 use common_model::span::Span;
 use common_model::value::{AttrValue, Attribute, find_path};
 use serde::{Deserialize, Serialize};
@@ -33,10 +35,12 @@ pub enum AttrOwner {
 }
 
 impl AttrOwner {
+    pub const SPAN: Self = Self::Level(AttrLevel::Span);
+
     pub const ALL: [Self; 5] = [
         Self::Level(AttrLevel::Resource),
         Self::Level(AttrLevel::Scope),
-        Self::Level(AttrLevel::Span),
+        Self::SPAN,
         Self::Event,
         Self::Link,
     ];
@@ -65,6 +69,26 @@ impl FieldSearch {
     pub fn everywhere(filter: TextFilter) -> Self {
         let fields = FieldSet::all();
         Self { fields, filter }
+    }
+}
+
+impl QueryPlan {
+    /// True if one of its conditions on single spans [searches fields](SpanFilter::searches_fields).
+    pub fn searches_fields(&self) -> bool {
+        let has_search = match &self.shape {
+            QueryShape::Aggregate(query) => {
+                let mut conditions = query
+                    .functions
+                    .iter()
+                    .filter_map(|function| function.condition.as_ref());
+                conditions.any(SpanFilter::searches_fields)
+            }
+            QueryShape::Differences(query)
+            | QueryShape::DifferencesOverTime(query, _)
+            | QueryShape::DifferencesOf(query, _) => query.selection.searches_fields(),
+            _ => false,
+        };
+        has_search || self.filter.searches_fields()
     }
 }
 
@@ -142,7 +166,7 @@ fn any_leaf(list: &[Attribute], map_key: Option<&str>, test: &mut dyn FnMut(&str
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::query::{SpanField, SpanFilter, eval};
+    use crate::query::{SpanField, eval};
     use common_model::span::SpanEvent;
 
     fn span() -> Span {
@@ -170,10 +194,7 @@ mod tests {
     fn a_set_covers_the_visible_values_of_its_columns_and_key_prefixes() {
         let fields = FieldSet {
             columns: vec![Column::Field(SpanField::Name), Column::Field(SpanField::Kind)],
-            key_prefixes: vec![
-                (AttrOwner::Level(AttrLevel::Span), "user.".into()),
-                (AttrOwner::Event, "".into()),
-            ],
+            key_prefixes: vec![(AttrOwner::SPAN, "user.".into()), (AttrOwner::Event, "".into())],
         };
         let mut found = Vec::new();
         fields.for_each_text(&span(), &mut |column, text| {

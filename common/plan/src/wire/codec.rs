@@ -6,14 +6,20 @@ use super::error::WireError;
 use super::group_columns::{GROUP_COLUMNS_TAG, decode_groups, encode_groups};
 use super::span_lists::TraceTable;
 use super::span_table::TRACES_VARIANT;
-use crate::query::{QueryPlan, QueryResult, ScanStats};
+use crate::query::graph::without_database_qualifiers;
+use crate::query::parts::TraceGrouping;
+use crate::query::{QueryPlan, QueryResult, QueryShape, ScanStats};
 use common_model::otlp::ResourceCache;
 use serde::{Deserialize, Serialize};
 
 /// Encodes a plan for a node that supports `schema`.
+///
+/// # Errors
+/// [`WireError::Unsupported`] if the schema cannot express the plan.
 pub fn encode_plan(plan: &QueryPlan, schema: WireSchema) -> Result<Vec<u8>, WireError> {
     match schema {
-        WireSchema::V5 => encode(plan),
+        WireSchema::V5 if plan.searches_fields() => Err(WireError::Unsupported("a search in several fields")),
+        WireSchema::V5 | WireSchema::V6 => encode(plan),
     }
 }
 
@@ -23,7 +29,7 @@ pub fn encode_plan(plan: &QueryPlan, schema: WireSchema) -> Result<Vec<u8>, Wire
 /// Fails if the bytes are not a valid plan, which includes regular expressions that do not compile.
 pub fn decode_plan(bytes: &[u8], schema: WireSchema) -> Result<QueryPlan, WireError> {
     match schema {
-        WireSchema::V5 => decode(bytes),
+        WireSchema::V5 | WireSchema::V6 => decode(bytes),
     }
 }
 
@@ -38,15 +44,35 @@ pub fn decode_stored_plan(bytes: &[u8]) -> Result<QueryPlan, WireError> {
     decode(bytes)
 }
 
+/// Returns the function that gives a part of the result of `plan` the meaning that it has in `schema`.
+pub fn result_adapter(plan: &QueryPlan, schema: WireSchema) -> fn(QueryResult) -> QueryResult {
+    let is_graph = match &plan.shape {
+        QueryShape::ServiceGraph(_) => true,
+        QueryShape::Restricted(query) => matches!(query.grouping, TraceGrouping::Calls(_)),
+        _ => false,
+    };
+    if !is_graph || schema >= WireSchema::V6 {
+        return std::convert::identity;
+    }
+    |result| match result {
+        QueryResult::Groups { groups, stats } => {
+            let groups = without_database_qualifiers(groups);
+            QueryResult::Groups { groups, stats }
+        }
+        other => other,
+    }
+}
+
 /// Encodes one part of a result in the schema of its request. Resources, scopes and strings that repeat across its
 /// spans are written once.
 pub fn encode_result(result: &QueryResult, schema: WireSchema) -> Result<Vec<u8>, WireError> {
     match (schema, result) {
-        (WireSchema::V5, QueryResult::Groups { groups, stats }) => match encode_groups(groups, stats)? {
+        (WireSchema::V5 | WireSchema::V6, QueryResult::Groups { groups, stats }) => match encode_groups(groups, stats)?
+        {
             Some(bytes) => Ok(bytes),
             None => encode(result),
         },
-        (WireSchema::V5, result) => encode(result),
+        (WireSchema::V5 | WireSchema::V6, result) => encode(result),
     }
 }
 
@@ -56,8 +82,8 @@ pub fn encode_result(result: &QueryResult, schema: WireSchema) -> Result<Vec<u8>
 /// Fails if the bytes are not a valid result.
 pub fn decode_result(bytes: &[u8], schema: WireSchema) -> Result<QueryResult, WireError> {
     match (schema, bytes.split_first()) {
-        (WireSchema::V5, Some((&GROUP_COLUMNS_TAG, fields))) => decode_groups(fields),
-        (WireSchema::V5, _) => decode(bytes),
+        (WireSchema::V5 | WireSchema::V6, Some((&GROUP_COLUMNS_TAG, fields))) => decode_groups(fields),
+        (WireSchema::V5 | WireSchema::V6, _) => decode(bytes),
     }
 }
 

@@ -7,6 +7,9 @@ pub enum WireError {
     Encode(String),
     #[error("decoding: {0}")]
     Decode(String),
+    /// The schema of the receiver cannot express this feature of a plan.
+    #[error("{0} needs a newer release: upgrade all storage nodes and federation members")]
+    Unsupported(&'static str),
     /// This many bytes remain after the decoded value.
     #[error("decoding: {0} trailing bytes")]
     TrailingBytes(usize),

@@ -22,7 +22,7 @@ mod tests;
 
 pub use codec::{
     decode_plan, decode_result, decode_result_with_cache, decode_stored_plan, encode_plan, encode_result,
-    encode_stored_plan,
+    encode_stored_plan, result_adapter,
 };
 pub use error::WireError;
 pub use schema::{ReservedVariant, WireSchema};

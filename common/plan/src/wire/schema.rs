@@ -10,12 +10,15 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum WireSchema {
     V5 = 5,
+    /// Adds [`crate::query::FieldSearch`], and qualifiers to the names of databases.
+    V6 = 6,
 }
 
 impl WireSchema {
     /// The schemas that this binary supports, oldest first.
-    const ALL: [Self; 1] = [Self::V5];
+    const ALL: [Self; 2] = [Self::V5, Self::V6];
     pub const OLDEST: Self = Self::ALL[0];
+    pub const NEWEST: Self = Self::ALL[Self::ALL.len() - 1];
 
     pub fn number(self) -> u32 {
         self as u32
@@ -48,8 +51,9 @@ mod tests {
 
     #[test]
     fn nodes_negotiate_the_newest_common_schema() {
-        for offered in [&[1, 2, 3, 4, 5][..], &[5, 6], &WireSchema::offered()] {
-            assert_eq!(WireSchema::negotiate(offered), Some(WireSchema::V5));
+        assert_eq!(WireSchema::negotiate(&[1, 2, 3, 4, 5]), Some(WireSchema::V5));
+        for offered in [&[5, 6, 7][..], &WireSchema::offered()] {
+            assert_eq!(WireSchema::negotiate(offered), Some(WireSchema::V6));
         }
         for offered in [&[][..], &[1, 2, 3, 4], &[7, 8]] {
             assert_eq!(WireSchema::negotiate(offered), None);

@@ -8,7 +8,7 @@ use common_model::span::sampling::{SamplingRules, SamplingSettings, SamplingSour
 use common_plan::contract::{
     ArrivalWindow, PlanHints, PlanOptions, QueryContext, QueryError, QueryMemoryPool, TraceSizeLimit,
 };
-use common_plan::wire::{WireSchema, decode_plan, encode_plan};
+use common_plan::wire::{WireError, WireSchema, decode_plan, encode_plan};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,13 +18,16 @@ const MAX_PLAN_BYTES: usize = 3 << 20;
 /// Encodes a query together with the remaining limits of its context. The target node must support `schema`.
 ///
 /// # Errors
-/// [`QueryError::Invalid`] if the plan is too large.
+/// [`QueryError::Invalid`] if the plan is too large, and [`QueryError::Unsupported`] if the schema cannot express it.
 pub fn query_to_proto(
     query: &NodeQuery,
     schema: WireSchema,
     context: &QueryContext,
 ) -> Result<QueryRequest, QueryError> {
-    let plan = encode_plan(&query.plan, schema).map_err(|error| QueryError::Invalid(error.to_string()))?;
+    let plan = encode_plan(&query.plan, schema).map_err(|error| match error {
+        WireError::Unsupported(_) => QueryError::Unsupported(error.to_string()),
+        _ => QueryError::Invalid(error.to_string()),
+    })?;
     if plan.len() > MAX_PLAN_BYTES {
         return Err(QueryError::Invalid(format!(
             "the query is larger than {MAX_PLAN_BYTES} bytes"

@@ -256,7 +256,8 @@ impl StorageNodeClient {
             return Err(QueryError::Unsupported(problem));
         }
         let schema = WireSchema::negotiate(&handshake.schemas);
-        *self.schema.lock() = schema;
+        // A node with an older schema is asked each time, because it may be upgraded between two queries.
+        *self.schema.lock() = schema.filter(|schema| *schema == WireSchema::NEWEST);
         schema.ok_or_else(|| {
             QueryError::Unsupported(format!(
                 "the storage node at {} runs release {}, which is too new for this node: upgrade this node",

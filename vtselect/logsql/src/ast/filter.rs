@@ -7,8 +7,8 @@ pub use common_plan::query::text_filter::PatternAnchor;
 
 use super::field::write_separated;
 use super::{
-    AddressRange, DayRange, FilterValues, LengthRange, NumberRange, StreamIdFilter, StreamSelector, StringRange,
-    TimeFilter, WeekRange,
+    AddressRange, DayRange, FieldPattern, FilterValues, LengthRange, NumberRange, StreamIdFilter, StreamSelector,
+    StringRange, TimeFilter, WeekRange,
 };
 use crate::quote::MaybeQuoted;
 use crate::regexp::FilterRegexp;
@@ -38,7 +38,7 @@ pub enum LogsqlFilter {
     DayRange(DayRange),
     /// `_time:week_range...`.
     WeekRange(WeekRange),
-    /// `field:test`.
+    /// `field:test`. A name that ends with `*` is a prefix, and the test must match one of the fields that have it.
     Field(String, FieldTest),
 }
 
@@ -170,7 +170,7 @@ impl fmt::Display for LogsqlFilter {
             Self::DayRange(range) => range.fmt(f),
             Self::WeekRange(range) => range.fmt(f),
             Self::Field(field, test) if field == MESSAGE => test.fmt(f),
-            Self::Field(field, test) => write!(f, "{}:{test}", MaybeQuoted(field)),
+            Self::Field(field, test) => write!(f, "{}:{test}", FieldPattern::new(field)),
         }
     }
 }

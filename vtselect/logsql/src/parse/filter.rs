@@ -7,6 +7,7 @@ use super::row_kind::RowKind;
 use super::typo::{TypoDiagnostic, byte_range};
 use super::{Result, filters, is_pipe_word, is_stats_word, stream, time_filter, typos};
 use crate::ast::{FieldTest, LogsqlFilter};
+use crate::quote::AlwaysQuoted;
 
 /// Tokens that may directly precede a parenthesis, without whitespace.
 const ALLOWED_BEFORE_PAREN: [&str; 6] = [":", "(", "!", "-", "not", "|"];
@@ -95,12 +96,12 @@ fn term_unchecked(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<Logsq
     }
 }
 
-/// Parses `*` or `*text*`.
+/// Parses `*`, `*text*`, or a filter on all fields.
 fn star(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<LogsqlFilter> {
     let star_mark = c.mark();
     c.advance();
     if c.is(":") {
-        return Err(c.error("the name of a field cannot be '*'"));
+        return after_field_prefix(c, "", field);
     }
     let mark = c.mark();
     if !c.token().space_before
@@ -185,9 +186,20 @@ fn after_phrase(c: &mut LogsqlCursor<'_>, text: String, field: Option<&str>) -> 
     }
     c.advance();
     if c.is(":") {
-        return Err(c.error(format!("the name of a field cannot be a prefix: '{text}*'")));
+        return after_field_prefix(c, &text, field);
     }
     Ok(LogsqlFilter::field(field, FieldTest::Prefix(text)))
+}
+
+/// Parses the filter that follows `prefix*`. `outer` is the field before it, if there is one.
+fn after_field_prefix(c: &mut LogsqlCursor<'_>, prefix: &str, outer: Option<&str>) -> Result<LogsqlFilter> {
+    match outer {
+        None => after_field(c, &format!("{prefix}*")),
+        Some(outer) => Err(c.error(format!(
+            "expected quotes around a field name with a colon; write {}:...",
+            AlwaysQuoted(&format!("{outer}:{prefix}*"))
+        ))),
+    }
 }
 
 /// Parses the filter that follows a field name, and checks the name for typos.

@@ -10,7 +10,8 @@ use super::row_kind::RowKind;
 use super::typo::{TypoDiagnostic, byte_range};
 use crate::ast::{StreamMatch, StreamTest};
 use crate::fields::{
-    LogsqlField, StreamLabels, guess_attribute_field, is_http_status_mixup, suggest_field, unknown_computed_field_error,
+    LogsqlField, StreamLabels, guess_attribute_field, is_http_status_mixup, is_span_field_prefix, suggest_field,
+    unknown_computed_field_error,
 };
 use crate::quote::{AlwaysQuoted, MaybeQuoted};
 use crate::value::parse_quantity;
@@ -51,10 +52,17 @@ const FOREIGN_PIPES: [(&str, &str); 18] = [
 /// Returns the span field that the user most likely means by a name before a comparison operator.
 fn suggest_span_field(name: &str) -> String {
     let field = match LogsqlField::resolve(name) {
-        LogsqlField::Absent => suggest_field(name).unwrap_or_else(|| guess_attribute_field(name)),
+        LogsqlField::Absent if !selects_span_fields(name) => {
+            suggest_field(name).unwrap_or_else(|| guess_attribute_field(name))
+        }
         _ => name.to_owned(),
     };
     MaybeQuoted(&field).to_string()
+}
+
+/// True for a name such as `*` or `span_attr*`.
+fn selects_span_fields(name: &str) -> bool {
+    name.strip_suffix('*').is_some_and(is_span_field_prefix)
 }
 
 /// Returns the suggested field name at this position. Fields produced by pipes keep their name.
@@ -211,7 +219,7 @@ fn detect_stray_operand(c: &LogsqlCursor<'_>, mark: CursorMark) -> Option<TypoDi
             })
         }
         // `name:=process order`
-        [word] if word.kind == LogsqlTokenKind::Word && c.row_kind == RowKind::Spans && !c.is(":") => {
+        [word] if word.kind == LogsqlTokenKind::Word && c.row_kind == RowKind::Spans && !is_after_name(c) => {
             let [.., operator, value] = c.before(mark) else {
                 return None;
             };
@@ -228,6 +236,11 @@ fn detect_stray_operand(c: &LogsqlCursor<'_>, mark: CursorMark) -> Option<TypoDi
         }
         _ => None,
     }
+}
+
+/// True if the preceding word is a field name or the prefix of one.
+fn is_after_name(c: &LogsqlCursor<'_>) -> bool {
+    c.is(":") || c.is("*") && c.next_is(":")
 }
 
 /// Builds the diagnostic for an unquoted value that continues after a space.
@@ -267,7 +280,7 @@ pub(super) fn check_field_phrase(c: &mut LogsqlCursor<'_>, mark: CursorMark, fie
 /// Checks a field name whose colon is the current token. Spans may call the field something else, and an attribute name
 /// needs its prefix and quotes.
 pub(super) fn check_field_name(c: &LogsqlCursor<'_>, name: &str) -> Option<TypoDiagnostic> {
-    if c.row_kind != RowKind::Spans {
+    if c.row_kind != RowKind::Spans || selects_span_fields(name) {
         return None;
     }
     if ATTRIBUTE_PREFIXES.contains(&name) {

@@ -2,11 +2,11 @@
 
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::text_filter::TextFilter;
-use common_plan::query::{Column, Predicate, SpanField, SpanFilter};
+use common_plan::query::{Column, FieldSearch, FieldSet, Predicate, SpanField, SpanFilter};
 
 use crate::ast::{FieldTest, LogsqlFilter, StreamMatch, StreamSelector, StreamTest};
 use crate::exec::filters::text_filter;
-use crate::fields::{LogsqlField, StreamLabels};
+use crate::fields::{LogsqlField, StreamLabels, stored_fields};
 use crate::value;
 
 /// A filter split into a time range and two parts that must both match.
@@ -72,6 +72,7 @@ pub(super) fn push_down(filter: &LogsqlFilter) -> Option<SpanFilter> {
         LogsqlFilter::Not(filter) => !push_down(filter)?,
         LogsqlFilter::Stream(selector) => stream_filter(selector),
         LogsqlFilter::Time(time) => start_time_filter(time.range),
+        LogsqlFilter::Field(name, test) if let Some(prefix) = name.strip_suffix('*') => field_search(prefix, test)?,
         LogsqlFilter::Field(name, test) => {
             let field = LogsqlField::resolve(name);
             let exact = exact_int_bounds(test).map(|(min, max)| int_range(min, max));
@@ -88,6 +89,18 @@ pub(super) fn push_down(filter: &LogsqlFilter) -> Option<SpanFilter> {
             }
         }
         LogsqlFilter::StreamId(_) | LogsqlFilter::DayRange(_) | LogsqlFilter::WeekRange(_) => return None,
+    })
+}
+
+/// Translates a test on the fields with a prefix. Returns `None` if it can only be evaluated on rows.
+fn field_search(prefix: &str, test: &FieldTest) -> Option<SpanFilter> {
+    // A search compares numbers as doubles.
+    let filter = text_filter(test).filter(|_| exact_int_bounds(test).is_none())?;
+    let fields = stored_fields(prefix)?;
+    Some(if fields == FieldSet::default() {
+        SpanFilter::None
+    } else {
+        SpanFilter::AnyField(Box::new(FieldSearch { fields, filter }))
     })
 }
 

@@ -71,7 +71,7 @@ impl NeededFields {
             LogsqlFilter::StreamId(_) => self.add(STREAM_ID),
             LogsqlFilter::Time(_) | LogsqlFilter::DayRange(_) | LogsqlFilter::WeekRange(_) => self.add(TIME),
             LogsqlFilter::Field(name, test) => {
-                self.add(name);
+                self.add_pattern(&FieldPattern::new(name));
                 if let FieldTest::EqField(other) | FieldTest::LeField(other) | FieldTest::LtField(other) = test {
                     self.add(other);
                 }

@@ -2,7 +2,7 @@
 
 mod filters;
 
-pub(crate) use filters::{filter, single_column};
+pub(crate) use filters::{filter, filter_or_search, single_column};
 
 use bytes::Bytes;
 use common_model::date::Date;

@@ -3,9 +3,9 @@
 use super::source::origin_view;
 use super::{BatchCell, BatchRows, CellColumn, CellKind, CellTable, EncodedOrigin, SpanBatch, SpanReader, SpanRow};
 use super::{read_attributes, spilled_attributes};
-use crate::rows::{AttributeKeySet, KeyListing, KeyOwner, RowSet};
+use crate::rows::{AttributeKeySet, KeyListing, RowSet};
 use common_model::otlp::wire::ProtobufError;
-use common_plan::query::{AttrLevel, present_keys, span_event_and_link_attributes};
+use common_plan::query::{AttrLevel, AttrOwner, present_keys, span_event_and_link_attributes};
 use vtstorage_disk::error::StorageError;
 
 impl BatchRows<'_> {
@@ -23,9 +23,9 @@ impl BatchRows<'_> {
         for scope in self.used_origins(&batch.scopes, selection, |row| row.scope) {
             list_origin_keys(AttrLevel::Scope, scope, listing, keys)?;
         }
-        let mut spans = TableKeyLister::new(batch, &batch.spans, KeyOwner::SPAN, listing);
-        let mut events = TableKeyLister::new(batch, &batch.event_cells, KeyOwner::Event, listing);
-        let mut links = TableKeyLister::new(batch, &batch.link_cells, KeyOwner::Link, listing);
+        let mut spans = TableKeyLister::new(batch, &batch.spans, AttrOwner::SPAN, listing);
+        let mut events = TableKeyLister::new(batch, &batch.event_cells, AttrOwner::Event, listing);
+        let mut links = TableKeyLister::new(batch, &batch.link_cells, AttrOwner::Link, listing);
         let mut reader = SpanReader::new(batch);
         for row in selection.iter().map(|row| row as usize) {
             let mut is_complete = spans.add_row(batch.row_cells(row), keys)?;
@@ -67,7 +67,7 @@ pub fn list_origin_keys(
     listing: KeyListing,
     keys: &mut AttributeKeySet,
 ) -> Result<(), ProtobufError> {
-    let owner = KeyOwner::Level(level);
+    let owner = AttrOwner::Level(level);
     let attributes = origin_view(level, origin)?.attributes;
     let mut kinds = attributes
         .iter()
@@ -86,14 +86,14 @@ pub fn list_origin_keys(
 struct TableKeyLister<'a> {
     batch: &'a SpanBatch,
     table: &'a CellTable,
-    owner: KeyOwner,
+    owner: AttrOwner,
     listing: KeyListing,
     /// For each column, whether its key was already added.
     is_listed: Vec<bool>,
 }
 
 impl<'a> TableKeyLister<'a> {
-    fn new(batch: &'a SpanBatch, table: &'a CellTable, owner: KeyOwner, listing: KeyListing) -> Self {
+    fn new(batch: &'a SpanBatch, table: &'a CellTable, owner: AttrOwner, listing: KeyListing) -> Self {
         Self {
             batch,
             table,

@@ -17,6 +17,7 @@ mod nested;
 mod origin_cache;
 mod presence;
 mod record;
+mod search;
 mod source;
 mod span_encoder;
 mod spans;

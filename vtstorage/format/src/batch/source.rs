@@ -4,15 +4,16 @@
 use super::collector::ColumnCollector;
 use super::key_index::AttributeKeyIndex;
 use super::lookup::{self, AttributeLookup, find_cell, low32};
-use super::{ArenaSlice, CellColumn, SpanBatch, SpanRow, read_attributes};
+use super::{ArenaSlice, CellColumn, SpanBatch, SpanReader, SpanRow, read_attributes};
 use crate::rows::{
-    LoadedColumn, LoadedOrigins, LoadedRows, LoadedValues, RowSet, RowSource, StringList, TraceRuns, load_computed,
+    AttributeColumn, LoadedColumn, LoadedOrigins, LoadedRows, LoadedValues, RowSet, RowSource, StringList, TraceRuns,
+    load_computed,
 };
 use common_model::ids::{SpanId, TenantId, TraceId};
 use common_model::otlp::view::{GroupView, OriginView, ValueView};
 use common_model::otlp::wire::ProtobufError;
-use common_model::span::duration_nanos;
 use common_model::span::weight::WEIGHT_KEY;
+use common_model::span::{Span, duration_nanos};
 use common_model::value::AttrValue;
 use common_plan::query::{AttrLevel, Column, EventField, LinkField, SpanField};
 use std::ops::Range;
@@ -331,6 +332,19 @@ impl RowSource for BatchRows<'_> {
             indexes: numbers.into(),
             attributes: attributes.collect::<Result<_, _>>()?,
         })
+    }
+
+    fn attribute_columns(&self) -> Vec<AttributeColumn> {
+        self.batch.attribute_columns()
+    }
+
+    fn rows_with_spilled_attributes(&mut self) -> Result<RowSet, StorageError> {
+        Ok(self.batch.rows_with_spilled_attributes())
+    }
+
+    fn spans(&mut self, rows: &[u32]) -> Result<Vec<Span>, StorageError> {
+        let mut reader = SpanReader::new(self.batch);
+        rows.iter().map(|row| reader.span(*row as usize)).collect()
     }
 }
 

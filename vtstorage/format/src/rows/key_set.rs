@@ -1,6 +1,6 @@
 //! Sets of attribute keys, collected from blocks and batches.
 
-use common_plan::query::{AttrLevel, Column, EventField, LinkField};
+use common_plan::query::{AttrLevel, AttrOwner, Column, EventField, LinkField};
 use hashbrown::HashSet;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,34 +18,6 @@ pub enum KeyListing {
     Displayed,
 }
 
-/// The entity that an attribute belongs to.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum KeyOwner {
-    Level(AttrLevel),
-    Event,
-    Link,
-}
-
-impl KeyOwner {
-    pub const SPAN: Self = Self::Level(AttrLevel::Span);
-
-    const ALL: [Self; 5] = [
-        Self::Level(AttrLevel::Resource),
-        Self::Level(AttrLevel::Scope),
-        Self::SPAN,
-        Self::Event,
-        Self::Link,
-    ];
-
-    fn column(self, key: Arc<str>) -> Column {
-        match self {
-            Self::Level(level) => Column::Attr { level, key },
-            Self::Event => Column::event(key),
-            Self::Link => Column::link(key),
-        }
-    }
-}
-
 /// Distinct attribute keys by owner. Adding an existing key does not allocate, which matters because most blocks have
 /// the same keys.
 #[derive(Clone, Debug, Default)]
@@ -58,7 +30,7 @@ pub struct AttributeKeySet {
 }
 
 impl AttributeKeySet {
-    pub fn insert(&mut self, owner: KeyOwner, key: &str) {
+    pub fn insert(&mut self, owner: AttrOwner, key: &str) {
         let keys = self.keys_mut(owner);
         if !keys.contains(key) {
             keys.insert(key.into());
@@ -68,36 +40,36 @@ impl AttributeKeySet {
     /// Adds the key of an attribute column. Other columns are ignored.
     pub fn insert_column(&mut self, column: &Column) {
         match column {
-            Column::Attr { level, key } => self.insert(KeyOwner::Level(*level), key),
+            Column::Attr { level, key } => self.insert(AttrOwner::Level(*level), key),
             Column::Event {
                 field: EventField::Attr(key),
                 ..
-            } => self.insert(KeyOwner::Event, key),
+            } => self.insert(AttrOwner::Event, key),
             Column::Link {
                 field: LinkField::Attr(key),
                 ..
-            } => self.insert(KeyOwner::Link, key),
+            } => self.insert(AttrOwner::Link, key),
             _ => {}
         }
     }
 
     /// Adds all keys of `other`.
     pub fn union(&mut self, other: &Self) {
-        for owner in KeyOwner::ALL {
+        for owner in AttrOwner::ALL {
             self.keys_mut(owner).extend(other.keys(owner).iter().cloned());
         }
     }
 
     /// Returns a column for each key. Event and link columns have no index.
     pub fn columns(&self) -> impl Iterator<Item = Column> + '_ {
-        let owners = KeyOwner::ALL.into_iter();
+        let owners = AttrOwner::ALL.into_iter();
         owners.flat_map(move |owner| self.keys(owner).iter().map(move |key| owner.column(key.clone())))
     }
 
     /// Returns the keys of resources, scopes and spans.
     pub fn by_level(&self) -> BTreeSet<(AttrLevel, Arc<str>)> {
         let keys = |level| {
-            self.keys(KeyOwner::Level(level))
+            self.keys(AttrOwner::Level(level))
                 .iter()
                 .map(move |key| (level, key.clone()))
         };
@@ -106,27 +78,27 @@ impl AttributeKeySet {
 
     /// Approximate memory usage in bytes.
     pub fn memory_bytes(&self) -> usize {
-        let keys = KeyOwner::ALL.into_iter().flat_map(|owner| self.keys(owner));
+        let keys = AttrOwner::ALL.into_iter().flat_map(|owner| self.keys(owner));
         size_of::<Self>() + keys.map(|key| KEY_OVERHEAD + key.len()).sum::<usize>()
     }
 
-    fn keys(&self, owner: KeyOwner) -> &HashSet<Arc<str>> {
+    fn keys(&self, owner: AttrOwner) -> &HashSet<Arc<str>> {
         match owner {
-            KeyOwner::Level(AttrLevel::Resource) => &self.resource,
-            KeyOwner::Level(AttrLevel::Scope) => &self.scope,
-            KeyOwner::Level(AttrLevel::Span) => &self.span,
-            KeyOwner::Event => &self.event,
-            KeyOwner::Link => &self.link,
+            AttrOwner::Level(AttrLevel::Resource) => &self.resource,
+            AttrOwner::Level(AttrLevel::Scope) => &self.scope,
+            AttrOwner::Level(AttrLevel::Span) => &self.span,
+            AttrOwner::Event => &self.event,
+            AttrOwner::Link => &self.link,
         }
     }
 
-    fn keys_mut(&mut self, owner: KeyOwner) -> &mut HashSet<Arc<str>> {
+    fn keys_mut(&mut self, owner: AttrOwner) -> &mut HashSet<Arc<str>> {
         match owner {
-            KeyOwner::Level(AttrLevel::Resource) => &mut self.resource,
-            KeyOwner::Level(AttrLevel::Scope) => &mut self.scope,
-            KeyOwner::Level(AttrLevel::Span) => &mut self.span,
-            KeyOwner::Event => &mut self.event,
-            KeyOwner::Link => &mut self.link,
+            AttrOwner::Level(AttrLevel::Resource) => &mut self.resource,
+            AttrOwner::Level(AttrLevel::Scope) => &mut self.scope,
+            AttrOwner::Level(AttrLevel::Span) => &mut self.span,
+            AttrOwner::Event => &mut self.event,
+            AttrOwner::Link => &mut self.link,
         }
     }
 }

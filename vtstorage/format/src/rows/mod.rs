@@ -11,15 +11,17 @@ mod superseded;
 
 pub use cells::{LoadedColumns, LoadedRow, defaults_to_empty_string};
 pub use computed::load_computed;
-pub use key_set::{AttributeKeySet, KeyListing, KeyOwner};
+pub use key_set::{AttributeKeySet, KeyListing};
 pub use row_set::{RankedRows, RowSet};
 pub use string_list::StringList;
 pub use superseded::{DedupRevision, SupersededRows};
 
+use crate::batch::CellKind;
 use crate::compact_ints::CompactInts;
 use common_model::ids::{SpanId, TenantId, TraceId};
+use common_model::span::Span;
 use common_model::value::{AttrValue, Attribute};
-use common_plan::query::{AttrLevel, Column};
+use common_plan::query::{AttrLevel, AttrOwner, Column};
 use std::ops::Range;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -82,6 +84,15 @@ pub struct LoadedOrigins {
     pub indexes: CompactInts,
     /// The attributes of each resource or scope.
     pub attributes: Vec<Vec<Attribute>>,
+}
+
+/// An attribute of spans, events or links that has a column of its own.
+#[derive(Clone, Debug)]
+pub struct AttributeColumn {
+    pub owner: AttrOwner,
+    pub key: Arc<str>,
+    /// The kind of all values in that column, if it is known.
+    pub kind: Option<CellKind>,
 }
 
 impl LoadedValues {
@@ -221,6 +232,16 @@ pub trait RowSource {
 
     /// Loads the scopes (if `level` is `Scope`) or the resources of at least the selected rows.
     fn origins(&mut self, level: AttrLevel, selection: &RowSet) -> Result<LoadedOrigins, StorageError>;
+
+    /// Returns the attributes that have a column. All other attributes of spans, events and links are spilled, or
+    /// nested in maps.
+    fn attribute_columns(&self) -> Vec<AttributeColumn>;
+
+    /// Returns the rows whose span, events or links have spilled attributes.
+    fn rows_with_spilled_attributes(&mut self) -> Result<RowSet, StorageError>;
+
+    /// Returns the spans of `rows`, which must be ascending and belong to one tenant.
+    fn spans(&mut self, rows: &[u32]) -> Result<Vec<Span>, StorageError>;
 }
 
 #[cfg(test)]

@@ -74,6 +74,22 @@ pub(super) const DATABASE_QUALIFIER: &str = "database";
 /// Gives the databases in the merged result of all stores the names of their nodes.
 pub fn name_databases(groups: AggregateGroups) -> AggregateGroups {
     let names = changed_names(&groups);
+    rename_databases(groups, &names)
+}
+
+/// Removes the qualifiers from the result of a store, for a reader that would take them for a part of the names.
+pub fn without_database_qualifiers(groups: AggregateGroups) -> AggregateGroups {
+    let servers = (0..groups.len()).filter_map(|group| groups.key(group).nth(1));
+    let names = servers.filter_map(|server| {
+        let stored = server.text();
+        let (name, _) = stored.split_once(QUALIFIER_SEPARATOR)?;
+        Some((stored.to_string(), name.to_owned()))
+    });
+    let names: BTreeMap<String, String> = names.collect();
+    rename_databases(groups, &names)
+}
+
+fn rename_databases(groups: AggregateGroups, names: &BTreeMap<String, String>) -> AggregateGroups {
     if names.is_empty() {
         return groups;
     }

@@ -31,7 +31,7 @@ use common_model::time::UnixNanos;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-pub use databases::{name_databases, stored_database_name};
+pub use databases::{name_databases, stored_database_name, without_database_qualifiers};
 pub use edge::CallGroup;
 pub use environment::{
     CallEnvironments, ENVIRONMENT_KEYS, environment_keys, split_environment_conditions, tests_environment,

@@ -3,6 +3,7 @@
 //! Queries are written for RE2, in which classes such as `\d` and word boundaries are ASCII-only and fewer characters
 //! are special inside `[...]`. Patterns are therefore translated before they are compiled.
 
+mod alphabet;
 mod capture;
 mod simple;
 mod translate;
@@ -70,6 +71,12 @@ impl FilterRegexp {
             RegexpMatcher::Simple(simple) => simple.matches(value),
             RegexpMatcher::Regex(regex) => regex.is_match(value),
         }
+    }
+
+    /// See [`super::text_filter::TextFilter::may_match_text_of`].
+    pub(super) fn may_match_text_of(&self, characters: &str) -> bool {
+        let parsed = parse(&self.text).ok();
+        parsed.is_none_or(|(_, pattern)| alphabet::may_match_text_of(&pattern, characters))
     }
 
     /// Returns the equivalent plain string match, if the pattern needs no regex engine.

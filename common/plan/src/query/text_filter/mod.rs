@@ -98,6 +98,24 @@ impl TextFilter {
         all.filter(|word| phrase::is_word(word)).collect()
     }
 
+    /// False only if no string matches that consists of `characters`, which may be digits, signs and the letters from
+    /// `a` to `f`. A search can then skip numbers or ids.
+    pub fn may_match_text_of(&self, characters: &str) -> bool {
+        let fits = |text: &String| text.chars().all(|c| characters.contains(c));
+        match self {
+            Self::Phrase(text)
+            | Self::Prefix(text)
+            | Self::Substring(text)
+            | Self::Exact(text)
+            | Self::ExactPrefix(text) => fits(text),
+            Self::AnyCasePhrase(text) | Self::AnyCasePrefix(text) => fits(&text.to_ascii_lowercase()),
+            Self::In(texts) | Self::ContainsAny(texts) => texts.iter().any(fits),
+            Self::ContainsAll(texts) | Self::Sequence(texts) => texts.iter().all(fits),
+            Self::Regexp(regexp) => regexp.may_match_text_of(characters),
+            _ => true,
+        }
+    }
+
     /// Compiles the filter for matching many strings.
     pub fn compile(&self) -> CompiledTextFilter {
         CompiledTextFilter::new(self)

@@ -337,7 +337,7 @@ impl StageCompiler {
             SpanFilter::All => None,
             residual => {
                 residual.for_each_column(&mut |column| self.add_column(column));
-                Some(residual.compile()?)
+                Some(residual.compile_for_named_columns()?)
             }
         };
         Ok(SpanCondition { filter_bit, residual })

@@ -13,6 +13,7 @@ use common_model::value::{AttrValue, Attribute};
 use proptest::prelude::*;
 use std::sync::Arc;
 
+mod field_search;
 mod fuzz_corpus;
 mod graph;
 mod group_columns;

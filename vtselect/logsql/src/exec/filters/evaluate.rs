@@ -11,7 +11,7 @@ use super::fields::FieldComparison;
 use super::time::RowTimePredicate;
 use crate::ast::StreamSelector;
 use crate::exec::{ArcStr, RowBlock};
-use crate::fields::{STREAM, TIME};
+use crate::fields::{STREAM, TIME, is_searched};
 
 /// A node of an executable filter.
 #[derive(Debug, Clone)]
@@ -20,23 +20,24 @@ pub(super) enum LogsqlFilterNode {
     And(Vec<LogsqlFilterNode>),
     Or(Vec<LogsqlFilterNode>),
     Not(Box<LogsqlFilterNode>),
-    Text {
-        field: String,
-        test: Box<CompiledTextFilter>,
-    },
+    Field(String, FieldCondition),
+    /// The condition holds for one of the fields with this prefix.
+    AnyField(String, FieldCondition),
+    Stream(Arc<StreamSelector>),
+    Time(RowTimePredicate),
+}
+
+/// A condition on the values of one field.
+#[derive(Debug, Clone)]
+pub(super) enum FieldCondition {
+    Text(Box<CompiledTextFilter>),
     /// Compares integers exactly against `range`, and applies `test` to all other values.
     IntegerRange {
-        field: String,
         range: RangeInclusive<i64>,
         test: Box<CompiledTextFilter>,
     },
-    Fields(FieldComparison),
-    ValueType {
-        field: String,
-        expected: Option<ValueType>,
-    },
-    Stream(Arc<StreamSelector>),
-    Time(RowTimePredicate),
+    Comparison(FieldComparison),
+    ValueType(Option<ValueType>),
 }
 
 impl LogsqlFilterNode {
@@ -44,7 +45,7 @@ impl LogsqlFilterNode {
         match self {
             Self::Always => {}
             Self::And(nodes) => nodes.iter().for_each(|node| node.narrow(rows, keep)),
-            Self::Or(nodes) => narrow_to_any(nodes, rows, keep),
+            Self::Or(nodes) => narrow_to_any(nodes, keep, |node, keep| node.narrow(rows, keep)),
             Self::Not(node) => {
                 let mut matched = keep.to_vec();
                 node.narrow(rows, &mut matched);
@@ -52,32 +53,55 @@ impl LogsqlFilterNode {
                     .zip(matched)
                     .for_each(|(keep, matched)| *keep &= !matched);
             }
-            Self::Text { field, test } => narrow_by_value(rows, field, keep, |value| test.matches(value)),
-            Self::IntegerRange { field, range, test } => narrow_by_value(rows, field, keep, |value| {
-                parse_int(value).map_or_else(|| test.matches(value), |n| range.contains(&n))
-            }),
-            Self::Fields(comparison) => comparison.narrow(rows, keep),
-            Self::ValueType { field, expected } => {
-                let values = rows
-                    .column(field)
-                    .map(|column| column.values.iter().map(|value| &**value));
-                let found = values.and_then(ValueType::for_column);
-                if found.is_none() || found != *expected {
+            Self::Field(field, condition) => condition.narrow(values_of(rows, field), rows, keep),
+            Self::AnyField(prefix, condition) => narrow_to_any(&rows.columns, keep, |column, keep| {
+                if !column.name.starts_with(prefix.as_str()) {
                     keep.fill(false);
+                    return;
                 }
+                for (keep, value) in keep.iter_mut().zip(&column.values) {
+                    *keep &= is_searched(prefix, &column.name, value);
+                }
+                condition.narrow(Some(&column.values), rows, keep);
+            }),
+            Self::Stream(selector) => {
+                narrow_by_value(values_of(rows, STREAM), keep, |name| selector.matches_name(name))
             }
-            Self::Stream(selector) => narrow_by_value(rows, STREAM, keep, |name| selector.matches_name(name)),
-            Self::Time(test) => narrow_by_value(rows, TIME, keep, |time| test.matches(time)),
+            Self::Time(test) => narrow_by_value(values_of(rows, TIME), keep, |time| test.matches(time)),
         }
     }
 }
 
-fn narrow_to_any(nodes: &[LogsqlFilterNode], rows: &RowBlock, keep: &mut [bool]) {
+impl FieldCondition {
+    /// `values` is `None` if no row has the field.
+    fn narrow(&self, values: Option<&[ArcStr]>, rows: &RowBlock, keep: &mut [bool]) {
+        match self {
+            Self::Text(test) => narrow_by_value(values, keep, |value| test.matches(value)),
+            Self::IntegerRange { range, test } => narrow_by_value(values, keep, |value| {
+                parse_int(value).map_or_else(|| test.matches(value), |n| range.contains(&n))
+            }),
+            Self::Comparison(comparison) => comparison.narrow(values, values_of(rows, &comparison.other), keep),
+            Self::ValueType(expected) => {
+                let found = values.and_then(|values| ValueType::for_column(values.iter().map(|value| &**value)));
+                if found.is_none() || found != *expected {
+                    keep.fill(false);
+                }
+            }
+        }
+    }
+}
+
+fn values_of<'r>(rows: &'r RowBlock, field: &str) -> Option<&'r [ArcStr]> {
+    rows.column(field).map(|column| column.values.as_slice())
+}
+
+/// Keeps the rows that `narrow` keeps for one of the alternatives.
+fn narrow_to_any<T>(alternatives: &[T], keep: &mut [bool], narrow: impl Fn(&T, &mut [bool])) {
     // Rows that no alternative has matched yet.
     let mut unmatched = keep.to_vec();
-    for node in nodes {
+    for alternative in alternatives {
         let mut matched = unmatched.clone();
-        node.narrow(rows, &mut matched);
+        narrow(alternative, &mut matched);
         unmatched
             .iter_mut()
             .zip(matched)
@@ -89,15 +113,15 @@ fn narrow_to_any(nodes: &[LogsqlFilterNode], rows: &RowBlock, keep: &mut [bool])
 }
 
 /// Applies `test` to the values of a field. A value shared by consecutive rows is tested only once.
-fn narrow_by_value(rows: &RowBlock, field: &str, keep: &mut [bool], test: impl Fn(&str) -> bool) {
-    let Some(column) = rows.column(field) else {
+fn narrow_by_value(values: Option<&[ArcStr]>, keep: &mut [bool], test: impl Fn(&str) -> bool) {
+    let Some(values) = values else {
         if keep.contains(&true) && !test("") {
             keep.fill(false);
         }
         return;
     };
     let mut last: Option<(&ArcStr, bool)> = None;
-    for (keep, value) in keep.iter_mut().zip(&column.values).filter(|(keep, _)| **keep) {
+    for (keep, value) in keep.iter_mut().zip(values).filter(|(keep, _)| **keep) {
         *keep = match last {
             Some((other, matched)) if Arc::ptr_eq(other, value) => matched,
             _ => test(value),

@@ -4,12 +4,11 @@ use std::cmp::Ordering;
 
 use common_plan::query::scalar::{parse_int, parse_number_or_unit};
 
-use crate::exec::{ArcStr, RowBlock};
+use crate::exec::ArcStr;
 
-/// The required relation between the values of two fields.
+/// The required relation between the value of a field and that of the field `other`.
 #[derive(Debug, Clone)]
 pub(super) struct FieldComparison {
-    pub(super) field: String,
     pub(super) relation: FieldRelation,
     pub(super) other: String,
 }
@@ -24,9 +23,7 @@ pub(super) enum FieldRelation {
 }
 
 impl FieldComparison {
-    pub(super) fn narrow(&self, rows: &RowBlock, keep: &mut [bool]) {
-        let columns = [&self.field, &self.other].map(|name| rows.column(name).map(|column| column.values.as_slice()));
-        let [left, right] = columns;
+    pub(super) fn narrow(&self, left: Option<&[ArcStr]>, right: Option<&[ArcStr]>, keep: &mut [bool]) {
         for (row, keep) in keep.iter_mut().enumerate().filter(|(_, keep)| **keep) {
             *keep = self.relation.holds(value_at(left, row), value_at(right, row));
         }

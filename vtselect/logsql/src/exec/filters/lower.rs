@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use common_plan::query::text_filter::{TextFilter, ValueType};
 
-use super::evaluate::LogsqlFilterNode;
+use super::evaluate::{FieldCondition, LogsqlFilterNode};
 use super::fields::{FieldComparison, FieldRelation};
 use super::time::RowTimePredicate;
 use crate::ast::{FieldTest, FilterValues, LogsqlFilter, StreamIdFilter, StreamSelector};
@@ -33,37 +33,32 @@ fn lower_filters(filters: &[LogsqlFilter]) -> Result<Vec<LogsqlFilterNode>, Exec
 }
 
 fn lower_field_test(field: &str, test: &FieldTest) -> Result<LogsqlFilterNode, ExecError> {
+    Ok(match (field.strip_suffix('*'), lower_condition(test)?) {
+        (Some(prefix), condition) => LogsqlFilterNode::AnyField(prefix.to_owned(), condition),
+        (None, FieldCondition::Text(test)) if test.matches_everything() => LogsqlFilterNode::Always,
+        (None, condition) => LogsqlFilterNode::Field(field.to_owned(), condition),
+    })
+}
+
+fn lower_condition(test: &FieldTest) -> Result<FieldCondition, ExecError> {
     let compare_with = |relation, other: &String| {
-        LogsqlFilterNode::Fields(FieldComparison {
-            field: field.to_owned(),
-            relation,
-            other: other.clone(),
-        })
+        let other = other.clone();
+        FieldCondition::Comparison(FieldComparison { relation, other })
     };
     Ok(match test {
         FieldTest::EqField(other) => compare_with(FieldRelation::Equal, other),
         FieldTest::LeField(other) => compare_with(FieldRelation::LessOrEqual, other),
         FieldTest::LtField(other) => compare_with(FieldRelation::Less, other),
-        FieldTest::ValueType(name) => LogsqlFilterNode::ValueType {
-            field: field.to_owned(),
-            expected: ValueType::parse(name),
-        },
+        FieldTest::ValueType(name) => FieldCondition::ValueType(ValueType::parse(name)),
         _ => {
             let integer_range = match test {
                 FieldTest::Range(range) => range.int_bounds,
                 _ => None,
             };
-            let test = text_filter(test).ok_or_else(unresolved_subquery_error)?.compile();
-            let field = field.to_owned();
-            let test = Box::new(test);
+            let test = Box::new(text_filter(test).ok_or_else(unresolved_subquery_error)?.compile());
             match integer_range {
-                _ if test.matches_everything() => LogsqlFilterNode::Always,
-                Some((min, max)) => LogsqlFilterNode::IntegerRange {
-                    field,
-                    range: min..=max,
-                    test,
-                },
-                None => LogsqlFilterNode::Text { field, test },
+                Some((min, max)) => FieldCondition::IntegerRange { range: min..=max, test },
+                None => FieldCondition::Text(test),
             }
         }
     })
@@ -132,10 +127,11 @@ fn lower_stream_selector(selector: &StreamSelector) -> LogsqlFilterNode {
 
 fn lower_stream_ids(ids: &StreamIdFilter) -> Result<LogsqlFilterNode, ExecError> {
     match ids {
-        StreamIdFilter::List(ids) => Ok(LogsqlFilterNode::Text {
-            field: STREAM_ID.to_owned(),
-            test: Box::new(TextFilter::In(ids.iter().map(ToString::to_string).collect()).compile()),
-        }),
+        StreamIdFilter::List(ids) => {
+            let test = TextFilter::In(ids.iter().map(ToString::to_string).collect()).compile();
+            let condition = FieldCondition::Text(test.into());
+            Ok(LogsqlFilterNode::Field(STREAM_ID.to_owned(), condition))
+        }
         StreamIdFilter::Query(_) => Err(unresolved_subquery_error()),
     }
 }

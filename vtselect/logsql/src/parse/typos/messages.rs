@@ -74,6 +74,6 @@ fn suggest_search(row_kind: RowKind, test: &FieldTest, filter_text: &str) -> Str
         FieldTest::Phrase(word) | FieldTest::AnyCasePhrase(word) if FAILURE_WORDS.contains(&&*word.to_lowercase()) => {
             format!("status_code:=error, or name:{filter_text}")
         }
-        _ => format!("name:{filter_text}, status_message:{filter_text} or another field"),
+        _ => format!("name:{filter_text}, status_message:{filter_text}, or *:{filter_text} for any field"),
     }
 }

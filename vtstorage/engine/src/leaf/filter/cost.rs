@@ -10,6 +10,9 @@ pub(super) type FilterCost = u32;
 /// Cost of start time and duration, which are numeric columns present in every row.
 pub(super) const TIME_COLUMN_COST: FilterCost = 20;
 
+/// A search in many fields may read every column.
+pub(super) const FIELD_SEARCH_COST: FilterCost = 1_000;
+
 pub(super) fn predicate_cost(column: &Column, predicate: &ValuePredicate) -> FilterCost {
     let column = match column {
         Column::Field(SpanField::TraceId) => 0,

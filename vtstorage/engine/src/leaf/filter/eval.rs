@@ -38,6 +38,7 @@ impl RowFilterEvaluator<'_, '_> {
             }
             RowFilterNode::Predicate(predicate) => self.eval_predicate(predicate, candidates),
             RowFilterNode::Computed(computed) => computed.select(self.source, &candidates),
+            RowFilterNode::AnyField(search) => search.select(self.source, candidates),
             RowFilterNode::TraceSample(ranges) => self.eval_trace_sample(*ranges, candidates),
         }
     }

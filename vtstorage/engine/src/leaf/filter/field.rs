@@ -42,8 +42,23 @@ enum FieldPredicateKind {
 
 impl FieldPredicate {
     pub(super) fn new(column: &Column, filter: &TextFilter) -> Self {
+        Self::compile(filter, displays_zero_values(column))
+    }
+
+    /// Returns a predicate that matches no missing value, and none that is displayed as an empty string.
+    /// `is_attribute` tells whether its columns [display zero values](displays_zero_values).
+    pub(super) fn for_present(filter: &TextFilter, is_attribute: bool) -> Self {
+        let mut predicate = Self::compile(filter, is_attribute);
+        predicate.if_missing = false;
+        predicate.if_empty &= is_attribute;
+        if let FieldPredicateKind::OneOf { ints, .. } = &mut predicate.kind {
+            ints.retain(|int| is_attribute || *int != 0);
+        }
+        predicate
+    }
+
+    fn compile(filter: &TextFilter, is_attribute: bool) -> Self {
         let compiled = filter.compile();
-        let is_attribute = displays_zero_values(column);
         let kind = match filter {
             TextFilter::Exact(text) => one_of(std::slice::from_ref(text), is_attribute),
             TextFilter::In(texts) => one_of(texts, is_attribute),
@@ -106,9 +121,9 @@ impl FieldPredicate {
 
     /// Matches a value that is not a string, number or bool.
     pub(super) fn matches_value(&self, value: &AttrValue) -> bool {
-        match value {
-            AttrValue::Empty => self.if_missing,
-            value => self.filter.matches(&attribute_text(value)),
+        match &*attribute_text(value) {
+            "" => self.if_missing,
+            text => self.filter.matches(text),
         }
     }
 

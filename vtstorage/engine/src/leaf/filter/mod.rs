@@ -8,6 +8,7 @@ mod computed;
 mod cost;
 mod eval;
 mod field;
+mod field_search;
 mod overlap;
 mod picker;
 mod predicate;
@@ -31,6 +32,7 @@ use common_plan::query::{Column, Predicate, SpanField, SpanFilter, trace_sample}
 use computed::ComputedCondition;
 use cost::FilterCost;
 use eval::RowFilterEvaluator;
+use field_search::FieldSearchCondition;
 use predicate::ColumnPredicate;
 pub(super) use string::format_hex;
 pub use tokens::TokenCondition;
@@ -65,6 +67,7 @@ enum RowFilterNode {
     Not(Box<RowFilterNode>),
     Predicate(Box<ColumnPredicate>),
     Computed(Box<ComputedCondition>),
+    AnyField(Box<FieldSearchCondition>),
     /// The traces in this many [hash ranges](trace_sample).
     TraceSample(u32),
 }
@@ -232,6 +235,7 @@ impl RowFilterNode {
                 compiled => Self::Predicate(compiled.into()),
             },
             SpanFilter::Value(_) | SpanFilter::Compare(_) => Self::Computed(ComputedCondition::new(filter)?.into()),
+            SpanFilter::AnyField(search) => Self::AnyField(FieldSearchCondition::new(search).into()),
         })
     }
 
@@ -243,13 +247,14 @@ impl RowFilterNode {
             Self::Not(inner) => cost::not_cost(inner.cost()),
             Self::Predicate(test) => cost::predicate_cost(&test.column, &test.value),
             Self::Computed(computed) => cost::computed_cost(computed.columns()),
+            Self::AnyField(_) => cost::FIELD_SEARCH_COST,
         }
     }
 
     /// Returns false only if no row can match. Loads no column.
     fn may_match(&self, source: &mut dyn RowSource) -> Result<bool, StorageError> {
         match self {
-            Self::All | Self::Not(_) | Self::Computed(_) | Self::TraceSample(_) => Ok(true),
+            Self::All | Self::Not(_) | Self::Computed(_) | Self::AnyField(_) | Self::TraceSample(_) => Ok(true),
             Self::None => Ok(false),
             Self::And(nodes) => {
                 for node in nodes {

@@ -67,12 +67,12 @@ impl ColumnPredicate {
         }
         match &self.value {
             ValuePredicate::Text(text) => match text.exact() {
-                Some(exact) => self.may_contain_any(source, &exact.strings),
+                Some(exact) => may_contain_any(source, &self.column, &exact.strings),
                 None => Ok(true),
             },
             ValuePredicate::Field(field) => match (field.exact_strings(), field.bounds(), &self.column) {
                 (Some(_), ..) if field.matches_empty_placeholder() => Ok(true),
-                (Some(strings), ..) => self.may_contain_any(source, strings),
+                (Some(strings), ..) => may_contain_any(source, &self.column, strings),
                 // In other columns, strings may match as numbers.
                 (None, Some((min, max)), Column::Field(_)) => Ok(source.may_be_within(&self.column, min, max)),
                 _ => Ok(true),
@@ -82,7 +82,7 @@ impl ColumnPredicate {
             ValuePredicate::Int { min, max } => Ok(min <= max && self.may_have_ints(source, *min, *max)),
             ValuePredicate::Exists => Ok(true),
             ValuePredicate::Typed(typed) => match (typed.exact_strings(), typed.for_ints(), typed.bounds()) {
-                (Some(strings), ..) => self.may_contain_any(source, &strings),
+                (Some(strings), ..) => may_contain_any(source, &self.column, &strings),
                 (None, IntPredicate::Within(min, max), _) if matches!(self.column, Column::Field(_)) => {
                     Ok(min <= max && self.may_have_ints(source, min, max))
                 }
@@ -90,18 +90,6 @@ impl ColumnPredicate {
                 (None, _, None) => Ok(true),
             },
         }
-    }
-
-    fn may_contain_any(&self, source: &mut dyn RowSource, strings: &[Arc<str>]) -> Result<bool, StorageError> {
-        if strings.len() > MAX_MEMBERSHIP_LOOKUPS {
-            return Ok(true);
-        }
-        for text in strings {
-            if source.may_contain(&self.column, text)? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 
     fn may_have_ints(&self, source: &mut dyn RowSource, min: i128, max: i128) -> bool {
@@ -129,6 +117,23 @@ impl ColumnPredicate {
             _ => false,
         }
     }
+}
+
+/// Returns false only if the column has none of the strings. Does not load it.
+pub(super) fn may_contain_any(
+    source: &mut dyn RowSource,
+    column: &Column,
+    strings: &[Arc<str>],
+) -> Result<bool, StorageError> {
+    if strings.len() > MAX_MEMBERSHIP_LOOKUPS {
+        return Ok(true);
+    }
+    for text in strings {
+        if source.may_contain(column, text)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Converts `bound` to a double. If that is inexact, `step` moves the result outward.

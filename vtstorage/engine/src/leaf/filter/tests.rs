@@ -1,7 +1,7 @@
 //! Compares columnar filter evaluation with the reference semantics, on random spans.
 
 use super::*;
-use crate::leaf::testing::{NOON, TENANT, batch, blocks, filter, other_tenant_batch, spans};
+use crate::leaf::testing::{NOON, TENANT, batch, blocks, filter_or_search, other_tenant_batch, spans};
 use common_model::ids::SpanId;
 use common_model::otlp::decode;
 use common_model::otlp::encode::protobuf;
@@ -62,7 +62,7 @@ proptest! {
     #[test]
     fn head_batch_filtering_matches_the_reference(
         spans in spans(90),
-        filters in proptest::collection::vec(filter(), 1..8),
+        filters in proptest::collection::vec(filter_or_search(), 1..12),
         bounds in bounds(),
         max_columns in prop_oneof![Just(1_024usize), 0..3usize],
     ) {
@@ -79,7 +79,7 @@ proptest! {
     #[test]
     fn block_filtering_matches_the_reference(
         spans in spans(90),
-        filters in proptest::collection::vec(filter(), 1..8),
+        filters in proptest::collection::vec(filter_or_search(), 1..12),
         bounds in bounds(),
         max_columns in prop_oneof![Just(1_024usize), 0..3usize],
     ) {

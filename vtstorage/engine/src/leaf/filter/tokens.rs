@@ -6,6 +6,7 @@ use super::string::canonical_int;
 use super::value::{IntPredicate, StringPredicateRef, ValuePredicate};
 use super::{RowFilter, RowFilterNode};
 use common_model::value::{AttrValue, map_keys};
+use common_plan::query::text_filter::{TextFilter, words};
 use common_plan::query::{Column, EventField, LinkField, SpanField};
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -18,6 +19,8 @@ const MAX_LOOKUPS_PER_GROUP: usize = 128;
 #[derive(Clone, Debug)]
 pub enum TokenCondition {
     Has(Token),
+    /// The block does not list the words of all its fields.
+    HasUnlistedWords,
     And(Vec<TokenCondition>),
     Or(Vec<TokenCondition>),
 }
@@ -42,7 +45,29 @@ impl TokenCondition {
             RowFilterNode::And(nodes) => Self::for_conjunction(nodes.iter()),
             RowFilterNode::Or(nodes) => nodes.iter().map(Self::for_node).collect::<Option<_>>().map(Self::Or),
             RowFilterNode::Predicate(predicate) => Self::for_predicate(predicate),
+            RowFilterNode::AnyField(search) => Self::for_any_field(&search.filter),
         }
+    }
+
+    fn for_any_field(filter: &TextFilter) -> Option<Self> {
+        let mut alternatives = vec![Self::HasUnlistedWords];
+        match filter {
+            TextFilter::Exact(text) => alternatives.push(Self::for_words(words(text))?),
+            TextFilter::In(texts) if texts.len() <= MAX_MEMBERSHIP_LOOKUPS => {
+                for text in texts {
+                    alternatives.push(Self::for_words(words(text))?);
+                }
+            }
+            _ => alternatives.push(Self::for_words(filter.required_words())?),
+        }
+        Some(Self::Or(alternatives))
+    }
+
+    /// Returns `None` if blocks list none of these words.
+    fn for_words<'w>(required: impl IntoIterator<Item = &'w str>) -> Option<Self> {
+        let tokens = required.into_iter().filter_map(|word| Token::word(word.as_bytes()));
+        let conditions: Vec<Self> = tokens.map(Self::Has).collect();
+        (!conditions.is_empty()).then_some(Self::And(conditions))
     }
 
     fn for_predicate(predicate: &ColumnPredicate) -> Option<Self> {
@@ -80,7 +105,7 @@ impl TokenCondition {
         let all = (0..filter.blocks.len()).fold(0, |all: BlockMask, position| all | (1 << position));
         // A search in several levels repeats its tokens.
         let mut known: Vec<(Token, BlockMask)> = Vec::new();
-        self.select(all, &mut |token| {
+        self.select(filter, all, &mut |token| {
             if let Some((_, blocks)) = known.iter().find(|(other, _)| *other == token) {
                 return *blocks;
             }
@@ -94,17 +119,23 @@ impl TokenCondition {
     }
 
     /// Returns the `candidates` that satisfy the condition.
-    fn select(&self, candidates: BlockMask, lookup: &mut dyn FnMut(Token) -> BlockMask) -> BlockMask {
+    fn select(
+        &self,
+        filter: &GroupFilter,
+        candidates: BlockMask,
+        lookup: &mut dyn FnMut(Token) -> BlockMask,
+    ) -> BlockMask {
         if candidates == 0 {
             return 0;
         }
         match self {
             Self::Has(token) => candidates & lookup(*token),
-            Self::And(conditions) => conditions
-                .iter()
-                .fold(candidates, |remaining, condition| condition.select(remaining, lookup)),
+            Self::HasUnlistedWords => candidates & !filter.with_all_words,
+            Self::And(conditions) => conditions.iter().fold(candidates, |remaining, condition| {
+                condition.select(filter, remaining, lookup)
+            }),
             Self::Or(conditions) => conditions.iter().fold(0, |found, condition| {
-                found | condition.select(candidates & !found, lookup)
+                found | condition.select(filter, candidates & !found, lookup)
             }),
         }
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::leaf::execute::start_local;
-use crate::leaf::testing::{TENANT, batch, blocks, filter, spans};
+use crate::leaf::testing::{TENANT, batch, blocks, filter_or_search, spans};
 use crate::leaf::tests::query;
 use crate::store::{Engine, PartitionCatalog, StoreView, testing as store};
 use bytes::Bytes;
@@ -13,7 +13,9 @@ use common_model::time::UnixNanos;
 use common_model::value::Attribute;
 use common_plan::contract::QueryContext;
 use common_plan::query::text_filter::TextFilter;
-use common_plan::query::{Column, CompareOp, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
+use common_plan::query::{
+    Column, CompareOp, FieldSearch, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder,
+};
 use futures::StreamExt as _;
 use proptest::prelude::*;
 use std::collections::BTreeSet;
@@ -27,7 +29,7 @@ proptest! {
     #[test]
     fn no_block_with_a_match_is_skipped(
         spans in spans(40),
-        filters in proptest::collection::vec(filter(), 1..24),
+        filters in proptest::collection::vec(filter_or_search(), 1..32),
         spans_per_block in 1..6usize,
         max_columns in prop_oneof![3 => Just(1_024usize), 1 => 0..3usize],
     ) {
@@ -172,6 +174,7 @@ async fn integers_words_and_durations_rule_out_blocks() {
     let equals = |number: i64| Predicate::Compare(CompareOp::Equal, number.into());
     let phrase = |text: &str| Predicate::Field(TextFilter::Phrase(text.into()));
     let message = |text| SpanFilter::Test(Column::Field(SpanField::StatusMessage), phrase(text));
+    let anywhere = |text: &str| SpanFilter::AnyField(FieldSearch::everywhere(TextFilter::Phrase(text.into())).into());
     let at_least = |min| SpanFilter::Test(Column::Field(SpanField::Duration), Predicate::Int { min, max: 999 });
     for (filter, limit, expected) in [
         (test("id", equals(42)), 100, 1),
@@ -182,6 +185,10 @@ async fn integers_words_and_durations_rule_out_blocks() {
         (message("n42 failed"), 100, 1),
         (message("nowhere"), 100, 0),
         (message("failed"), 100, 7),
+        (anywhere("n42"), 100, 1),
+        (anywhere("nowhere"), 100, 0),
+        // A duration or a time may be any number.
+        (anywhere("49"), 100, 7),
         (at_least(106), 100, 2),
         (at_least(108), 100, 0),
         (SpanFilter::All, 1, 1),

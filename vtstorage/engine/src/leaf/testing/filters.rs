@@ -1,7 +1,7 @@
 //! Random columns, predicates and filters.
 
 use super::*;
-use common_plan::query::trace_sample;
+use common_plan::query::{AttrOwner, FieldSearch, FieldSet, trace_sample};
 
 fn key() -> impl Strategy<Value = Arc<str>> {
     select(vec!["k", "code", "service.name", "http.route", "missing"]).prop_map(Arc::from)
@@ -232,6 +232,26 @@ fn computed() -> BoxedStrategy<SpanFilter> {
             true => SpanFilter::value(operand, predicate),
             false => SpanFilter::Value(Box::new((operand, predicate))),
         }),
+    ]
+    .boxed()
+}
+
+fn field_search() -> BoxedStrategy<SpanFilter> {
+    let prefix = select(vec!["", "k", "k.", "code", "http", "http.r", "service.name"]).prop_map(Arc::<str>::from);
+    let key_prefixes = vec((select(AttrOwner::ALL.to_vec()), prefix), 0..4);
+    let some_fields = (vec(stored_column(), 0..3), key_prefixes)
+        .prop_map(|(columns, key_prefixes)| FieldSet { columns, key_prefixes });
+    let fields = prop_oneof![Just(FieldSet::all()), some_fields];
+    let search = |(fields, filter)| SpanFilter::AnyField(Box::new(FieldSearch { fields, filter }));
+    (fields, text_filter()).prop_map(search).boxed()
+}
+
+/// A filter that may search many fields, which conditions on traces must not.
+pub(crate) fn filter_or_search() -> BoxedStrategy<SpanFilter> {
+    prop_oneof![
+        6 => filter(),
+        3 => field_search(),
+        1 => (filter(), field_search()).prop_map(|(other, search)| other.and(!search)),
     ]
     .boxed()
 }

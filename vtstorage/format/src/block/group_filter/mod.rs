@@ -42,6 +42,10 @@ pub struct GroupFilter {
     pub bytes: u64,
     /// A bit for each wildcard, by its lowest bits. Every search asks for several wildcards, which are mostly absent.
     wildcards: [u64; 8],
+    /// The blocks that list the [words](Token::word) of all their fields. Records of release 0.7.0 end before it,
+    /// and that release ignores it.
+    #[serde(skip)]
+    pub with_all_words: BlockMask,
 }
 
 /// A filter with its shards, ready to be stored.
@@ -54,12 +58,16 @@ pub struct EncodedGroupFilter {
 impl GroupFilter {
     /// Serializes the format version, followed by the fields.
     pub fn to_bytes(&self) -> Result<Vec<u8>, StorageError> {
-        postcard::to_stdvec(&(FORMAT_VERSION, self)).map_err(|e| StorageError::encode("a group filter", e))
+        postcard::to_stdvec(&(FORMAT_VERSION, self, self.with_all_words))
+            .map_err(|e| StorageError::encode("a group filter", e))
     }
 
     /// Returns `None` if the record is damaged or of another version.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        let filter: Self = postcard::from_bytes(bytes.strip_prefix(&[FORMAT_VERSION])?).ok()?;
+        let (mut filter, rest) = postcard::take_from_bytes::<Self>(bytes.strip_prefix(&[FORMAT_VERSION])?).ok()?;
+        if !rest.is_empty() {
+            filter.with_all_words = postcard::from_bytes(rest).ok()?;
+        }
         let is_valid = (1..=MAX_GROUP_BLOCKS).contains(&filter.blocks.len())
             && filter.pairs as usize <= MAX_GROUP_BLOCKS * MAX_BLOCK_TOKENS;
         is_valid.then_some(filter)
@@ -126,13 +134,20 @@ fn damaged_shard() -> StorageError {
 pub struct GroupFilterBuilder {
     blocks: Vec<BlockId>,
     pairs: Vec<u32>,
+    with_all_words: BlockMask,
 }
 
 impl GroupFilterBuilder {
     /// Adds a block with its tokens. Fails if the group is full.
     pub fn add_block(&mut self, block: BlockId, tokens: &[Token]) -> Result<(), StorageError> {
         let position = self.add_positions(&[block])?;
-        self.pairs.extend(tokens.iter().map(|token| pack(*token, position)));
+        for token in tokens {
+            if *token == Token::ALL_WORDS {
+                self.with_all_words |= 1 << position;
+            } else {
+                self.pairs.push(pack(*token, position));
+            }
+        }
         Ok(())
     }
 
@@ -143,6 +158,7 @@ impl GroupFilterBuilder {
         mut read_shard: impl FnMut(u32) -> Result<Vec<u8>, StorageError>,
     ) -> Result<(), StorageError> {
         let first_position = self.add_positions(&filter.blocks)?;
+        self.with_all_words |= filter.with_all_words.unbounded_shl(first_position);
         let block_count = filter.blocks.len() as u32;
         let tokens_per_shard = filter.tokens_per_shard();
         let end = u64::from(tokens_per_shard) * u64::from(block_count);
@@ -181,7 +197,11 @@ impl GroupFilterBuilder {
     }
 
     pub fn finish(self, level: u8) -> EncodedGroupFilter {
-        let Self { blocks, mut pairs } = self;
+        let Self {
+            blocks,
+            mut pairs,
+            with_all_words,
+        } = self;
         pairs.sort_unstable();
         let mut filter = GroupFilter {
             blocks,
@@ -189,6 +209,7 @@ impl GroupFilterBuilder {
             pairs: pairs.len() as u32,
             bytes: 0,
             wildcards: [0; 8],
+            with_all_words,
         };
         let tokens = pairs.iter().map(|pair| unpack(*pair).0);
         for (word, bit) in tokens.take_while(|token| token.is_wildcard()).map(wildcard_bit) {
@@ -229,13 +250,15 @@ mod tests {
         Token::string("user", &number.to_le_bytes())
     }
 
-    /// Returns a full group, merged from the filters of single blocks. The last block has a wildcard.
+    /// Returns a full group, merged from the filters of single blocks. The last block has a wildcard, and the third
+    /// lists all its words.
     fn full_group() -> EncodedGroupFilter {
         let mut group = GroupFilterBuilder::default();
         for block in 0..MAX_GROUP_BLOCKS as u64 {
             let first = block * TOKENS_PER_BLOCK;
             let mut tokens: Vec<Token> = (first..first + TOKENS_PER_BLOCK).map(user).collect();
             tokens.extend((block == 63).then(|| Token::wildcard("user")));
+            tokens.extend((block == 2).then_some(Token::ALL_WORDS));
             let mut single = GroupFilterBuilder::default();
             single.add_block(BlockId(block), &tokens).unwrap();
             let EncodedGroupFilter { filter, shards } = single.finish(0);
@@ -265,11 +288,23 @@ mod tests {
     }
 
     #[test]
+    fn no_block_of_an_earlier_record_lists_all_words() {
+        let filter = full_group().filter;
+        assert_eq!(filter.with_all_words, 0b100);
+        let earlier = postcard::to_stdvec(&(FORMAT_VERSION, &filter)).unwrap();
+        let expected = GroupFilter {
+            with_all_words: 0,
+            ..filter
+        };
+        assert_eq!(GroupFilter::from_bytes(&earlier), Some(expected));
+    }
+
+    #[test]
     fn record_of_another_version_is_rejected() {
         let filter = full_group().filter;
         let mut bytes = filter.to_bytes().unwrap();
         assert_eq!(GroupFilter::from_bytes(&bytes), Some(filter));
-        assert_eq!(GroupFilter::from_bytes(&bytes[..bytes.len() - 1]), None);
+        assert_eq!(GroupFilter::from_bytes(&bytes[..bytes.len() - 2]), None);
         bytes[0] += 1;
         assert_eq!(GroupFilter::from_bytes(&bytes), None);
     }

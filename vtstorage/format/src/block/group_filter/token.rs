@@ -24,6 +24,18 @@ impl Token {
     /// The block has too many keys or values to list, so it may contain anything.
     pub const ANYTHING: Self = Self(0);
 
+    /// The block lists the [words](Self::word) of all its fields. A filter records this exactly, apart from the other
+    /// tokens: see [`super::GroupFilter::with_all_words`].
+    pub(in crate::block) const ALL_WORDS: Self = Self(1 << TOKEN_BITS);
+
+    /// Some field has this word. Returns `None` for the words that numbers, ids and bools may have, because those
+    /// are too many to list.
+    pub fn word(word: &[u8]) -> Option<Self> {
+        let is_unlisted =
+            word.iter().all(u8::is_ascii_hexdigit) || matches!(word, b"true" | b"false" | b"NaN" | b"Inf");
+        (!is_unlisted).then(|| Self::from_hash(xxh3_64_with_seed(word, 3)))
+    }
+
     /// The key has this string as a value or as a word of a value, or the integer that is written like it.
     pub fn string(key: &str, text: &[u8]) -> Self {
         Self::from_hash(xxh3_64_with_seed(text, xxh3_64(key.as_bytes())))

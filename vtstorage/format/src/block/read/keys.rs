@@ -7,9 +7,9 @@ use super::{BlockRows, relations, values};
 use crate::batch::{CellKind, list_origin_keys};
 use crate::block::header::{ColumnField, TableMeta};
 use crate::block::pages::spill::SpillColumn;
-use crate::rows::{AttributeKeySet, KeyListing, KeyOwner, RowSet, RowSource};
+use crate::rows::{AttributeKeySet, KeyListing, RowSet, RowSource};
 use common_model::ids::TenantId;
-use common_plan::query::{AttrLevel, collect_nested_keys};
+use common_plan::query::{AttrLevel, AttrOwner, collect_nested_keys};
 use common_plan::schedule::maybe_yield;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -55,14 +55,14 @@ impl BlockRows<'_> {
         let columns = &self.header().columns;
         if listing == KeyListing::TopLevel {
             return self.for_each_top_level_key(&columns.spans, selection, &mut |key, _| {
-                keys.insert(KeyOwner::SPAN, key)
+                keys.insert(AttrOwner::SPAN, key)
             });
         }
-        self.list_displayed_keys(&columns.spans, KeyOwner::SPAN, selection, keys)?;
+        self.list_displayed_keys(&columns.spans, AttrOwner::SPAN, selection, keys)?;
         let events = self.child_rows(&columns.events, &ColumnField::EventsEnd, selection)?;
-        self.list_displayed_keys(&columns.events, KeyOwner::Event, &events, keys)?;
+        self.list_displayed_keys(&columns.events, AttrOwner::Event, &events, keys)?;
         let links = self.child_rows(&columns.links, &ColumnField::LinksEnd, selection)?;
-        self.list_displayed_keys(&columns.links, KeyOwner::Link, &links, keys)
+        self.list_displayed_keys(&columns.links, AttrOwner::Link, &links, keys)
     }
 
     fn list_origin_keys(
@@ -84,7 +84,7 @@ impl BlockRows<'_> {
             && let Some(listed) = listed
             && (listing == KeyListing::TopLevel || listed.is_empty())
         {
-            listed.iter().for_each(|key| keys.insert(KeyOwner::Level(level), key));
+            listed.iter().for_each(|key| keys.insert(AttrOwner::Level(level), key));
             return Ok(());
         }
         let mut used = RowSet::empty(origins.count);
@@ -125,7 +125,7 @@ impl BlockRows<'_> {
     fn list_displayed_keys(
         &mut self,
         table: &TableMeta,
-        owner: KeyOwner,
+        owner: AttrOwner,
         selection: &RowSet,
         keys: &mut AttributeKeySet,
     ) -> Result<(), StorageError> {

@@ -3,8 +3,10 @@
 //!
 //! `fields` and `attributes` load span columns, and `children` loads event and link columns. `materialize` converts
 //! rows back into a batch. `prune` rules out blocks that cannot match, and `presence` and `keys` list the columns that
-//! a block has. `tokens` and `words` list its values for a group filter.
+//! a block has. `search` serves searches in many fields. `tokens`, `words` and `all_words` list its values for a group
+//! filter.
 
+mod all_words;
 mod attributes;
 mod cells;
 mod children;
@@ -18,6 +20,7 @@ mod presence;
 mod prune;
 mod relations;
 mod row_keys;
+mod search;
 mod slots;
 mod tokens;
 mod usage;
@@ -36,9 +39,12 @@ use crate::block::slot_rows::SlotRowSelection;
 use crate::block::{Block, CachePolicy};
 use crate::codec::IntStream;
 use crate::compact_ints::CompactInts;
-use crate::rows::{LoadedColumn, LoadedOrigins, LoadedRows, RowSet, RowSource, TraceRuns, load_computed};
+use crate::rows::{
+    AttributeColumn, LoadedColumn, LoadedOrigins, LoadedRows, RowSet, RowSource, TraceRuns, load_computed,
+};
 use common_cluster::SlotSet;
 use common_model::ids::{TenantId, TraceId};
+use common_model::span::Span;
 use common_model::span::weight::WEIGHT_KEY;
 use common_model::value::find_path;
 use common_plan::query::{AttrLevel, Column};
@@ -266,5 +272,17 @@ impl RowSource for BlockRows<'_> {
             indexes: numbers,
             attributes: attributes.collect::<Result<_, _>>()?,
         })
+    }
+
+    fn attribute_columns(&self) -> Vec<AttributeColumn> {
+        self.list_attribute_columns()
+    }
+
+    fn rows_with_spilled_attributes(&mut self) -> Result<RowSet, StorageError> {
+        self.find_spilling_rows()
+    }
+
+    fn spans(&mut self, rows: &[u32]) -> Result<Vec<Span>, StorageError> {
+        self.read_spans(rows)
     }
 }

@@ -2,9 +2,10 @@
 //!
 //! Every attribute value is represented: by its own token, by a wildcard for its key, or by [`Token::ANYTHING`].
 
+use super::all_words::BlockWords;
 use super::values::decode_mixed;
 use super::words::WordCollector;
-use crate::batch::{CellKind, read_attributes};
+use crate::batch::{CellKind, decode_byte_string, read_attributes, read_scope, spilled_attributes};
 use crate::block::group_filter::{MAX_BLOCK_TOKENS, SPAN_NAME_KEY, STATUS_MESSAGE_KEY, Token};
 use crate::block::header::{ColumnData, ColumnField, ColumnMeta};
 use crate::block::pages::PageReader;
@@ -12,6 +13,8 @@ use crate::block::pages::spill::SpillColumn;
 use crate::block::{Block, CachePolicy};
 use crate::codec::StringStream;
 use crate::codec::strings::StringEncoding;
+use common_model::otlp::decode;
+use common_model::otlp::wire::ProtobufError;
 use common_model::value::AttrValue;
 use common_plan::query::AttrLevel;
 use vtstorage_disk::error::StorageError;
@@ -38,7 +41,9 @@ impl Block {
     /// Returns the distinct tokens of the block's attributes and span names.
     pub fn tokens(&self) -> Result<Vec<Token>, StorageError> {
         let mut tokens = Vec::new();
-        self.add_column_tokens(&mut tokens)?;
+        let mut all_words = BlockWords::new(self.header.bytes);
+        self.add_column_tokens(&mut tokens, &mut all_words)?;
+        self.add_words_without_key(&mut all_words)?;
         let columns = &self.header.columns;
         let mut pages = PageReader::new(self, CachePolicy::NoFill);
         for table in [&columns.spans, &columns.events, &columns.links] {
@@ -55,19 +60,58 @@ impl Block {
             for origin in origins.iter() {
                 for attribute in read_attributes(level, origin)? {
                     add_value_tokens(&attribute.key, &attribute.value, &mut tokens);
+                    all_words.add_value(&attribute.value);
+                }
+                if level == AttrLevel::Scope {
+                    let scope = read_scope(origin)?;
+                    all_words.add_text(scope.name.as_bytes());
+                    all_words.add_text(scope.version.as_bytes());
                 }
             }
         }
         tokens.sort_unstable();
         tokens.dedup();
         if tokens.len() > MAX_BLOCK_TOKENS {
-            tokens = vec![Token::ANYTHING];
+            return Ok(vec![Token::ANYTHING]);
         }
+        let words = all_words.finish(MAX_BLOCK_TOKENS - tokens.len());
+        tokens.extend(words);
+        tokens.sort_unstable();
+        tokens.dedup();
         Ok(tokens)
     }
 
+    /// Adds the words of the columns that have no tokens of their own.
+    fn add_words_without_key(&self, all_words: &mut BlockWords) -> Result<(), StorageError> {
+        let columns = &self.header.columns;
+        self.add_column_words(&columns.event.name, all_words)?;
+        for table in [&columns.spans, &columns.events, &columns.links] {
+            for column in &table.columns {
+                if matches!(column.field, ColumnField::Spill | ColumnField::TraceState) {
+                    self.add_column_words(column, all_words)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads a column only for its words.
+    fn add_column_words(&self, column: &ColumnMeta, all_words: &mut BlockWords) -> Result<(), StorageError> {
+        let Some(values) = distinct_values(column).filter(|_| column.count > 0 && all_words.is_complete()) else {
+            return Ok(());
+        };
+        let mut is_intact = true;
+        let is_complete = self.for_each_value(values, |bytes| {
+            is_intact &= add_stored_words(column, bytes, all_words).is_ok();
+        })?;
+        if !(is_complete && is_intact) {
+            all_words.give_up();
+        }
+        Ok(())
+    }
+
     /// If the columns have too many values and words, the longest lists are left out.
-    fn add_column_tokens(&self, tokens: &mut Vec<Token>) -> Result<(), StorageError> {
+    fn add_column_tokens(&self, tokens: &mut Vec<Token>, all_words: &mut BlockWords) -> Result<(), StorageError> {
         let mut allowed = (self.header.bytes / BLOCK_BYTES_PER_TOKEN).clamp(MIN_TOKENS, MAX_TOKENS) as usize;
         // Each list with the cost of one of its tokens, and the token that replaces it.
         let mut lists: Vec<(Option<Vec<Token>>, usize, Token)> = Vec::new();
@@ -75,7 +119,7 @@ impl Block {
             let (values, cost) = match (column.kind, distinct_values(column)) {
                 (_, Some((_, count))) if count as usize > allowed => (None, 1),
                 (Some(CellKind::Str), Some(strings)) => {
-                    let (values, words) = self.string_tokens(key, strings)?.unzip();
+                    let (values, words) = self.string_tokens(key, strings, all_words)?.unzip();
                     lists.push((words.flatten(), SECONDARY_TOKEN_COST, Token::unlisted_words(key)));
                     (values, 1)
                 }
@@ -83,6 +127,10 @@ impl Block {
                 (Some(CellKind::Int), _) => (self.int_tokens(key, column)?, SECONDARY_TOKEN_COST),
                 _ => (None, 1),
             };
+            let has_added_words = column.kind == Some(CellKind::Str) && values.is_some();
+            if !has_added_words {
+                self.add_column_words(column, all_words)?;
+            }
             lists.push((values, cost, Token::wildcard(key)));
         }
         lists.sort_by_key(|(list, cost, _)| list.as_ref().map(|list| list.len() * cost));
@@ -114,7 +162,12 @@ impl Block {
     }
 
     /// Returns `None` if the strings are too large.
-    fn string_tokens(&self, key: &str, strings: DistinctValues<'_>) -> Result<Option<StringTokens>, StorageError> {
+    fn string_tokens(
+        &self,
+        key: &str,
+        strings: DistinctValues<'_>,
+        all_words: &mut BlockWords,
+    ) -> Result<Option<StringTokens>, StorageError> {
         // The words of URLs and ids would double their tokens, and such values are searched for as a whole.
         let mut is_text = false;
         let (stream, count) = strings;
@@ -125,10 +178,14 @@ impl Block {
         let mut values = vec![Token::any_string(key)];
         let is_complete = self.for_each_value(strings, |text| {
             values.push(Token::string(key, text));
-            if let Some(words) = &mut words {
-                words.add(key, text);
+            match &mut words {
+                Some(words) => words.add(key, text, all_words),
+                None => all_words.add_text(text),
             }
         })?;
+        if !is_complete {
+            all_words.give_up();
+        }
         Ok(is_complete.then(|| (values, words.and_then(WordCollector::finish))))
     }
 
@@ -194,6 +251,21 @@ fn distinct_values(column: &ColumnMeta) -> Option<DistinctValues<'_>> {
         StringEncoding::Paged => stream.count,
     };
     Some((stream, count))
+}
+
+/// Adds the words of one stored value of a column.
+fn add_stored_words(column: &ColumnMeta, bytes: &[u8], all_words: &mut BlockWords) -> Result<(), ProtobufError> {
+    match (&column.field, column.kind) {
+        (ColumnField::Spill, _) => {
+            for attribute in spilled_attributes(bytes) {
+                all_words.add_value(&decode::value(&attribute?.value)?);
+            }
+        }
+        (_, Some(CellKind::Str)) => all_words.add_text(bytes),
+        (_, Some(kind)) => all_words.add_value(&decode_byte_string(kind, bytes)?),
+        (_, None) => all_words.add_value(&decode_mixed(bytes)?),
+    }
+    Ok(())
 }
 
 fn add_value_tokens(key: &str, value: &AttrValue, tokens: &mut Vec<Token>) {

@@ -1,5 +1,6 @@
 //! Lists the words of a column of texts, such as messages and statements, as tokens.
 
+use super::all_words::BlockWords;
 use crate::block::group_filter::Token;
 use common_plan::query::text_filter::words;
 use hashbrown::HashSet;
@@ -20,31 +21,36 @@ pub(super) struct WordCollector {
 }
 
 impl WordCollector {
-    pub(super) fn add(&mut self, key: &str, mut text: &[u8]) {
+    /// Also adds the words to `all_words`.
+    pub(super) fn add(&mut self, key: &str, mut text: &[u8], all_words: &mut BlockWords) {
         while !text.is_empty() && self.distinct_bytes <= MAX_DISTINCT_BYTES {
             let (piece, rest) = text.split_at(first_piece_length(text));
             text = rest;
             if self.piece_hashes.insert(xxh3_64(piece)) {
                 self.distinct_bytes += piece.len();
-                self.add_words(key, piece);
+                for_each_word(piece, |word| {
+                    self.tokens.insert(Token::string(key, word));
+                    all_words.add_word(word);
+                });
             }
         }
-    }
-
-    fn add_words(&mut self, key: &str, piece: &[u8]) {
-        let token = |word: &[u8]| Token::string(key, word);
-        if piece.is_ascii() {
-            let parts = piece.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_');
-            self.tokens.extend(parts.filter(|word| !word.is_empty()).map(token));
-        } else {
-            self.tokens
-                .extend(words(&String::from_utf8_lossy(piece)).map(str::as_bytes).map(token));
+        if !text.is_empty() {
+            all_words.give_up();
         }
     }
 
     /// Returns `None` if there was too much text.
     pub(super) fn finish(self) -> Option<Vec<Token>> {
         (self.distinct_bytes <= MAX_DISTINCT_BYTES).then(|| self.tokens.into_iter().collect())
+    }
+}
+
+pub(super) fn for_each_word(text: &[u8], visit: impl FnMut(&[u8])) {
+    if text.is_ascii() {
+        let parts = text.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_');
+        parts.filter(|word| !word.is_empty()).for_each(visit);
+    } else {
+        words(&String::from_utf8_lossy(text)).map(str::as_bytes).for_each(visit);
     }
 }
 
@@ -64,7 +70,7 @@ mod tests {
         #[test]
         fn pieces_have_the_words_of_their_texts(texts in proptest::collection::vec("(é?[a1_]{0,90}[ .\n]){0,9}a?", 1..5)) {
             let mut collector = WordCollector::default();
-            texts.iter().for_each(|text| collector.add("key", text.as_bytes()));
+            texts.iter().for_each(|text| collector.add("key", text.as_bytes(), &mut BlockWords::new(0)));
             let all = texts.iter().flat_map(|text| words(text));
             let expected: HashSet<Token> = all.map(|word| Token::string("key", word.as_bytes())).collect();
             prop_assert_eq!(collector.tokens, expected);

@@ -54,6 +54,9 @@ impl PreparedUsageQuery {
         record: &BlockUsage,
         rows: &mut BlockRows<'_>,
     ) -> Result<Option<GroupedUsage>, StorageError> {
+        if self.query.plan.filter.searches_fields() {
+            return Ok(None);
+        }
         let header = &*block.header;
         let detail = self
             .columns
