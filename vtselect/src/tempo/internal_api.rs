@@ -8,7 +8,7 @@ use crate::api_error::{PlainTextFormat, QueryApiError};
 use common_model::ids::TenantId;
 use common_model::time::TimeRange;
 use common_plan::contract::PlanHints;
-use common_plan::query::traces::{SpanSetStage, SummariesQuery, TraceSummary};
+use common_plan::query::traces::{SpanSelector, SpanSetStage, SummariesQuery, TraceSummary};
 use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
 use std::sync::Arc;
 use vtselect_runner::query::QuerySession;
@@ -57,20 +57,32 @@ pub(crate) async fn find_traces(
 }
 
 /// Like `find_traces`, for a query that is already parsed. Neither explains an empty result nor completes the session,
-/// so the request can run more queries.
+/// so the request can run more queries. The spans that the query selects must also match `condition`.
 pub(crate) async fn find_trace_summaries(
     session: Arc<QuerySession>,
     (tenant, range): (TenantId, TimeRange),
     query: TraceQlQuery,
+    condition: SpanFilter,
     options: SummariesQuery,
     hints: PlanHints,
 ) -> Result<Vec<TraceSummary>, QueryApiError<PlainTextFormat>> {
     let tempo_session = TempoSession::new(session);
     let search = async {
-        let plan = plan_search(&tempo_session, (tenant, range), query, options).await?;
+        let mut plan = plan_search(&tempo_session, (tenant, range), query, options).await?;
+        add_final_condition(&mut plan, condition);
         run_search(&tempo_session, plan, hints).await
     };
     search.await.map_err(TempoApiError::into_format)
+}
+
+fn add_final_condition(plan: &mut QueryPlan, condition: SpanFilter) {
+    match &mut plan.shape {
+        _ if condition == SpanFilter::All => {}
+        QueryShape::Summaries(query) if !query.stages.is_empty() => {
+            query.stages.push(SpanSetStage::Select(SpanSelector::Spans(condition)));
+        }
+        _ => plan.filter = plan.filter.clone().and(condition),
+    }
 }
 
 async fn plan_search(

@@ -2,6 +2,7 @@
 
 use super::eval::{any_value, attributes};
 use super::text_filter::TextFilter;
+use super::traces::{SpanSelector, SpanSetStage};
 use super::{
     AttrLevel, Column, EVENT_FIELDS, LINK_FIELDS, QueryPlan, QueryShape, SPAN_FIELDS, SpanFilter, attribute_text,
 };
@@ -86,6 +87,9 @@ impl QueryPlan {
             QueryShape::Differences(query)
             | QueryShape::DifferencesOverTime(query, _)
             | QueryShape::DifferencesOf(query, _) => query.selection.searches_fields(),
+            QueryShape::Summaries(query) => query.stages.iter().any(
+                |stage| matches!(stage, SpanSetStage::Select(SpanSelector::Spans(filter)) if filter.searches_fields()),
+            ),
             _ => false,
         };
         has_search || self.filter.searches_fields()

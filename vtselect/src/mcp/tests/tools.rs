@@ -112,6 +112,29 @@ async fn traces_are_found_by_each_argument_and_by_structure() {
 }
 
 #[tokio::test]
+async fn text_is_found_in_any_field_and_case() {
+    let shop = McpTestClient::new(shop_spans());
+    let below_front = r#"{ resource.service.name = "front" } >> { }"#;
+    for (arguments, expected) in [
+        (
+            json!({"text": "select * from ITEMS"}),
+            r#"matched "cart" "SELECT items""#,
+        ),
+        (
+            json!({"text": "* from", "where": below_front}),
+            r#"matched "cart" "SELECT items""#,
+        ),
+        (
+            json!({"text": "* from", "service": "front"}),
+            "No traces with this text found",
+        ),
+    ] {
+        let found = shop.call_ok("find_traces", arguments).await;
+        assert_contains_all(&found, &[expected]);
+    }
+}
+
+#[tokio::test]
 async fn measure_groups_by_attributes_and_over_time() {
     let shop = McpTestClient::new(shop_spans());
     for (arguments, expected) in [

@@ -3,15 +3,17 @@
 use super::explain_trace;
 use crate::mcp::empty_result;
 use crate::mcp::render::{format_duration, format_period, format_service_and_name, format_time, pluralize};
-use crate::mcp::report::{ToolReport, ToolResult};
+use crate::mcp::report::{ToolError, ToolReport, ToolResult};
 use crate::mcp::selection::ToolSpanSelection;
 use crate::mcp::tool::{END, McpTool, OPERATION, SERVICE, START, ToolParameter, ToolParameterType};
 use crate::mcp::tool_call::McpToolCall;
 use crate::tempo::find_trace_summaries;
 use common_model::value::AttrValue;
 use common_plan::contract::PlanHints;
+use common_plan::query::regexp::{self, FilterRegexp};
+use common_plan::query::text_filter::TextFilter;
 use common_plan::query::traces::{SummariesQuery, TraceSummary};
-use common_plan::query::{Column, TraceOrder};
+use common_plan::query::{Column, FieldSearch, SpanFilter, TraceOrder};
 use vtselect_runner::query::ResultKind;
 use vtselect_traceql::ast::{TraceQlBody, TraceQlLiteral, TraceQlQuery};
 
@@ -21,6 +23,7 @@ pub(in crate::mcp) static TOOL: McpTool = McpTool {
     parameters: &[
         SERVICE,
         OPERATION,
+        ToolParameter::new("text", ToolParameterType::String, "In any field"),
         ToolParameter::new("failed", ToolParameterType::Boolean, ""),
         ToolParameter::new("slower_than", ToolParameterType::String, "500ms"),
         ToolParameter::new(
@@ -56,15 +59,18 @@ fn run(call: &McpToolCall) -> ToolResult {
     // Request one extra trace to detect whether there are more.
     let summaries_query = SummariesQuery::new(limit + 1, order, 1, vec![Column::service().into()]).counting_failures();
     let scope = (call.tenant, selection.range);
+    let text = call.arguments.string("text");
     let mut found = call.block_on(find_trace_summaries(
         call.session.clone(),
         scope,
         query,
+        text.map_or(Ok(SpanFilter::All), any_field_contains)?,
         summaries_query,
         PlanHints::for_search(true),
     ))?;
     let Some(example) = found.first().map(|trace| trace.trace_id) else {
-        return empty_result::explain(call, &selection, Vec::new(), "No traces found");
+        let message = text.map_or("No traces found", |_| "No traces with this text found");
+        return empty_result::explain(call, &selection, Vec::new(), message);
     };
     let period = format_period(selection.range);
     let mut report = ToolReport::new(if found.len() > limit {
@@ -79,6 +85,14 @@ fn run(call: &McpToolCall) -> ToolResult {
     report.push_list(found.iter().map(format_trace_line), found.len(), 3_700);
     report.suggest_call(&explain_trace::TOOL, &explain_trace::arguments(example));
     Ok(report)
+}
+
+/// Ignores case, like the text search of the web UI.
+fn any_field_contains(text: &str) -> Result<SpanFilter, ToolError> {
+    let pattern = FilterRegexp::unanchored(&format!("(?i){}", regexp::escape(text)));
+    let pattern = pattern.map_err(|_| ToolError::new("text is too long. Search for a part of it."))?;
+    let search = FieldSearch::everywhere(TextFilter::from_regexp(&pattern));
+    Ok(SpanFilter::AnyField(search.into()))
 }
 
 fn format_trace_line(trace: &TraceSummary) -> String {
