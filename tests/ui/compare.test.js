@@ -39,6 +39,32 @@ test('another trace is selected by ID, and differing attributes are listed', asy
   assert.equal(await page.getByRole('row', { name: /same/ }).count(), 0);
 });
 
+test('a step that only failed is listed first, and so are hundreds of slower steps', async () => {
+  const [firstId, secondId] = [randomBytes(16).toString('hex'), randomBytes(16).toString('hex')];
+  const [root, start] = ['f'.repeat(16), Date.now() - 600_000];
+  /** @param {string} trace @param {number} duration @param {{ failure?: string }} outcome */
+  const spans = (trace, duration, outcome) => {
+    const child = { trace, parent: root, service: 'shop', kind: 1, start };
+    const steps = Array.from({ length: 260 }, (_, index) => ({
+      ...child,
+      id: String(index + 1).padStart(16, '0'),
+      name: `step ${index}`,
+      duration,
+    }));
+    return [
+      { trace, id: root, service: 'shop', name: 'import', kind: 2, start, duration },
+      { ...child, id: 'e'.repeat(16), name: 'verify', duration: 1, ...outcome },
+      ...steps,
+    ];
+  };
+  await send(server, [...spans(firstId, 100, { failure: 'wrong sum' }), ...spans(secondId, 10, {})]);
+  const page = await browser.page(`compare?a=${firstId}&b=${secondId}`);
+  await page.getByText('1 more step with no significant difference').waitFor();
+  assert.equal(await page.locator('.step-name', { hasText: /step \d+/ }).count(), 260);
+  await page.getByRole('row').nth(1).getByRole('link', { name: '1 failed in this trace' }).click();
+  await page.getByRole('complementary', { name: 'Details' }).getByRole('heading', { name: 'verify' }).waitFor();
+});
+
 test('Back restores the previous view', async () => {
   const page = await browser.page(`compare?a=${PLANTED.slow}&b=${PLANTED.failing}`);
   const expectTab = (/** @type {string} */ name) => page.locator('[aria-current]', { hasText: name }).waitFor();

@@ -91,6 +91,10 @@ test('a trace shows LLM totals in its header and rows, and has a conversation vi
   await page.getByRole('link', { name: /SELECT sky/ }).click();
   await page.locator('.details h1', { hasText: 'SELECT sky' }).waitFor();
   await browser.look(page, 'trace-conversation');
+  await page.setViewportSize({ width: 1440, height: 900 });
+  await page.getByRole('button', { name: 'matches', exact: true }).click();
+  await page.getByRole('link', { name: /SELECT sky/ }).waitFor({ state: 'hidden' });
+  await page.locator('.prose b', { hasText: 'sunny' }).waitFor();
 });
 
 test('a conversation shows each message once, and a failed tool links to the failed span', async () => {

@@ -85,12 +85,10 @@ test('the URL holds the view state', async () => {
   await page.waitForURL(/find=stock.*only=matches/);
   await page.reload();
   await isSelected(page, /^orders, SELECT stock/);
-  assert.equal(
-    await tree(page)
-      .getByRole('row', { name: /INSERT orders/ })
-      .count(),
-    0,
-  );
+  await tree(page)
+    .getByRole('row', { name: /INSERT orders/ })
+    .waitFor({ state: 'hidden' });
+  await page.getByRole('button', { name: 'matches', exact: true, pressed: true }).waitFor();
 });
 
 test('find accepts filters and reports invalid ones', async () => {
@@ -111,6 +109,7 @@ test('find accepts comparisons as the UI displays them', async () => {
   const field = page.getByRole('textbox', { name: 'Find in this trace' });
   for (const typed of [
     'error',
+    'error=true',
     'status = failed',
     'kind=client',
     'service:checkout',
@@ -132,7 +131,7 @@ test('find accepts text that looks like a filter', async () => {
   const page = await browser.page(pathAtRoot(PLANTED.failing));
   await page.getByRole('textbox', { name: 'Find in this trace' }).fill('payment-gateway: connection refused');
   await page.getByText('1 found').waitFor();
-  await page.locator('.span-row mark', { hasText: 'refused' }).waitFor();
+  await page.locator('.span-row mark', { hasText: 'refused' }).first().waitFor();
 });
 
 test('a trace can be navigated by keyboard', async () => {

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PixelCoverage, boxPath, stripedPath, ticks } from '../../vtselect/ui/trace/bars.js';
+import { PixelCoverage, boxPath, stripedPath, tickLabel, ticks } from '../../vtselect/ui/trace/bars.js';
 
 const scale = { from: 0, to: 1000, width: 100 };
 
@@ -34,4 +34,12 @@ test('the axis has round steps', () => {
   assert.deepEqual(ticks({ from: 130, to: 1130, width: 600 }), [200, 400, 600, 800, 1000]);
   const minutes = ticks({ from: 0, to: 760e9, width: 470 }).map((time) => time / 60e9);
   assert.deepEqual(minutes, [0, 5, 10]);
+});
+
+test('the labels of a zoomed axis differ', () => {
+  const labels = (/** @type {number} */ from, /** @type {number} */ to) =>
+    ticks({ from, to, width: 300 }).map((time, _, all) => tickLabel(time, all));
+  assert.deepEqual(labels(0, 1.5e9), ['0', '500 ms', '1.00 s']);
+  assert.deepEqual(labels(1.2e9, 1.2006e9), ['1.2000 s', '1.2002 s', '1.2004 s']);
+  assert.deepEqual(labels(90e9, 91.5e9), ['90.0 s', '90.5 s', '91.0 s']);
 });

@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eventsOf } from '../../vtselect/ui/trace/events.js';
 import { jaegerOutline, jaegerSpan } from '../../vtselect/ui/trace/jaeger.js';
 import { prettyJson } from '../../vtselect/ui/trace/pretty_json.js';
 import { readOtlp } from '../../vtselect/ui/trace/otlp.js';
@@ -136,25 +135,6 @@ test('JSON is pretty-printed with its numbers unchanged, and other text is left 
   const lines = ['{', '  "id": 9007199254740993,', '  "none": {},', '  "list": [1.0, "]"],', '  "of": [', '    {', '      "say": "a'];
   assert.equal(prettyJson(text), [...lines, '        b ä\\n"', '    }', '  ]', '}'].join('\n'));
   for (const other of ['{cut: off', '[INFO] started', '"text"']) assert.equal(prettyJson(other), other);
-});
-
-test('events are assembled from the fields of a row', () => {
-  const row = {
-    span_id: 'aa',
-    'event:event_name:0': 'exception',
-    'event:event_time_unix_nano:0': '1500',
-    'event:event_attr:exception.message:0': 'refused',
-    'event:event_name:1': 'retry',
-    'event:event_time_unix_nano:1': '1700',
-    'event:event_attr:attempt:1': '2',
-  };
-  assert.deepEqual(
-    eventsOf(row, 1000n).map(({ at, name, text, failed }) => [at, name, text, failed]),
-    [
-      [500, 'exception', 'refused', true],
-      [700, 'retry', 'attempt = 2', false],
-    ],
-  );
 });
 
 test('links to other systems are escaped, and omitted if a value is missing', () => {

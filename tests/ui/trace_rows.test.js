@@ -2,10 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findText, isFilter, nextMatchIndex } from '../../vtselect/ui/trace/find.js';
+import { locateSpans, nextMatchIndex } from '../../vtselect/ui/trace/find.js';
+import { flameBoxes } from '../../vtselect/ui/trace/flame_boxes.js';
+import { assignLanes } from '../../vtselect/ui/trace/lanes.js';
 import { TraceModel } from '../../vtselect/ui/trace/model.js';
 import { nameOf } from '../../vtselect/ui/trace/outline.js';
 import { changeLevel, initialExpansion, reveal, computeRows, withAncestors } from '../../vtselect/ui/trace/rows.js';
+import { TraceView } from '../../vtselect/ui/trace/view.js';
 import { spanIndex, buildTrace, repeat } from './trace_fixtures.js';
 
 /** @typedef {import('../../vtselect/ui/trace/types.js').Trace} Trace */
@@ -78,19 +81,34 @@ test('levels collapse and expand one at a time', () => {
   assert.deepEqual(state.rows(), ['0 a', '1 b']);
 });
 
-test('find accepts words in any order and recognizes filters', () => {
-  const trace = shop();
-  assert.deepEqual([...findText(trace, 'GET cart')], [spanIndex(trace, 'get')]);
-  assert.equal(findText(trace, 'price').length, 6);
-  assert.equal(findText(trace, '  ').length, 0);
-  assert.deepEqual(['status_code:=2', '"span_attr:a":=b', '{name="x"}', 'GET /cart', 'select a', 'https://x/y'].map(isFilter), [
-    true,
-    true,
-    true,
-    false,
-    false,
-    false,
-  ]);
+test('the flame graph has a box for failed and matching spans below a pixel, and follows the filters', () => {
+  /** @type {SpanSpec[]} */
+  const calls = Array.from({ length: 5000 }, (_, index) => [{ 2001: 's bad !', 4001: 's wanted' }[index] ?? 's call', index, index + 1]);
+  const trace = buildTrace(['s root', 0, 5000, ...calls]);
+  const traceView = new TraceView(new TraceModel(trace));
+  traceView.setMatches('wanted', Int32Array.of(spanIndex(trace, 'wanted')));
+  const boxes = () => {
+    const lanes = assignLanes(traceView.model, (span) => traceView.isShown(span));
+    const found = flameBoxes(traceView, lanes, { from: 0, to: 5000e6, width: 100 });
+    return found.map(({ span, lane, width }) => `${nameOf(trace, span)} ${lane} ${width}`);
+  };
+  assert.deepEqual(boxes().slice(-2), ['wanted 1 3', 'bad 1 3']);
+  traceView.setRowFilter('failed');
+  assert.deepEqual(boxes(), ['root 0 99.5', 'bad 1 3']);
+  traceView.showSubtree(spanIndex(trace, 'bad'));
+  assert.deepEqual(boxes(), ['bad 0 3']);
+});
+
+test('matches are located by ID and side of the call, and those that the page lacks are counted', () => {
+  const trace = buildTrace(['s a', 0, 9, ['s b', 1, 8]]);
+  const spans = [
+    { id: '2', kind: 1 },
+    { id: '0000000000000001', kind: 2 },
+  ];
+  assert.deepEqual(locateSpans(trace, [{ spans, partial: true }]), { spans: Int32Array.of(1), notShown: 1, partial: true });
+});
+
+test('stepping through matches wraps around', () => {
   assert.deepEqual(
     [nextMatchIndex([2, 5], 2, 1), nextMatchIndex([2, 5], 5, 1), nextMatchIndex([2, 5], 2, -1), nextMatchIndex([], 0, 1)],
     [1, 0, 1, -1],

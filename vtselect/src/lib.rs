@@ -31,6 +31,7 @@ mod router;
 mod tag_match;
 pub mod tempo;
 mod ui;
+mod uploaded_file;
 mod usage;
 mod victoriatraces;
 mod well_known;

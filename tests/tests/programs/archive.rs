@@ -89,6 +89,8 @@ fn open_in_every_api(live: &Server) -> Vec<String> {
         assert!(status == 200 && body.contains("checkout"), "{path}: {status} {body}");
         bodies.push(body);
     }
+    let find = format!("/select/ui/find?trace_id={TRACE}&query=duration:%3E%3D0");
+    assert_response(live.get(&find), 200, "0000000000000001");
     assert_response(live.get(&format!("/select/ui/unusual?trace_id={TRACE}")), 200, "causes");
     for params in [
         json!({"name": "explain_trace", "arguments": {"trace_id": TRACE}}),

@@ -83,6 +83,9 @@ fn side_json(side: &StepStats) -> Value {
         "own": side.self_time,
         "trace": side.example.map(|(trace, _)| trace.to_string()),
         "span": side.example.map(|(_, span)| span.to_string()),
+        "failed": side.failed,
+        "failed_trace": side.failed_example.map(|(trace, _)| trace.to_string()),
+        "failed_span": side.failed_example.map(|(_, span)| span.to_string()),
     })
 }
 

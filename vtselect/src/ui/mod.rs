@@ -1,4 +1,4 @@
-//! The web UI: its static files, and the API endpoints that only the UI uses. This module does not depend on any query
+//! The web UI: its static files, and the API endpoints that only the UI uses. Only [`find`] depends on a query
 //! language.
 
 mod about;
@@ -10,6 +10,7 @@ mod conversation_tests;
 mod counters;
 mod error;
 mod files;
+mod find;
 mod index;
 mod ingestion_rate;
 mod links;
@@ -176,6 +177,7 @@ impl UiApi {
             .route("/compare", get(compare::compare))
             .route("/conversation", get(conversation::conversation))
             .route("/explain", post(outline::explain))
+            .route("/find", get(find::in_stored_trace).post(find::in_file))
             .route("/message", get(conversation::message))
             .route("/missing", get(missing::missing))
             .route("/outline", get(outline::outline))

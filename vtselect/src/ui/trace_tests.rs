@@ -237,3 +237,56 @@ async fn posted_outline_is_analyzed() {
         assert!(status == 400 && body.as_str().unwrap().contains(expected), "{body}");
     }
 }
+
+#[tokio::test]
+async fn a_comparison_counts_the_failed_calls_of_a_step() {
+    let mut spans = request(1, (3, 1, "1"), false);
+    spans[4].status_code = StatusCode::ERROR;
+    let failed_span = spans[4].span_id.to_string();
+    spans.extend(request(2, (3, 1, "1"), false));
+    let path = format!("/select/ui/compare?a={}&b={}", id(1), id(2));
+    let (_, body) = get_json_from(source_with(&spans).await, &path).await;
+    let steps = body["steps"].as_array().unwrap();
+    let read = steps.iter().find(|step| step["name"] == "read").unwrap();
+    assert_eq!(
+        json!([read["a"]["failed"], read["a"]["failed_span"], read["b"]["failed"]]),
+        json!([1, failed_span, 0])
+    );
+}
+
+#[tokio::test]
+async fn find_has_the_same_result_for_a_stored_trace_and_a_file() {
+    let otlp_span = |trace: u8, span: u8, name: &str| {
+        let span_id = SpanId([span; 8]).to_string();
+        json!({"traceId": id(trace).to_string(), "spanId": span_id, "name": name, "kind": 2, "startTimeUnixNano": "9"})
+    };
+    let spans = [otlp_span(7, 1, "order"), otlp_span(7, 2, "pay"), otlp_span(8, 3, "pay")];
+    let file = json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}).to_string();
+    let other_trace = Span {
+        trace_id: id(8),
+        ..span(3, None, 9, "pay", "shop")
+    };
+    let stored = [
+        span(1, None, 9, "order", "shop"),
+        span(2, None, 9, "pay", "shop"),
+        other_trace,
+    ];
+    for (query, expected) in [
+        ("name:=pay", Ok(json!([{"id": "0202020202020202", "kind": 2}]))),
+        ("name:=pay+_time:1h", Ok(json!([]))),
+        ("name:=pay+%7C+limit+1", Err("without pipes")),
+        ("name:eq_field(kind)", Err("does not support")),
+    ] {
+        let path = format!("/select/ui/find?trace_id={}&query={query}", id(7));
+        for request in [
+            Request::get(&path).body(Body::empty()),
+            Request::post(&path).body(Body::from(file.clone())),
+        ] {
+            let (status, body) = send_request(source_with(&stored).await, request.unwrap()).await;
+            match &expected {
+                Ok(spans) => assert_eq!(&body["spans"], spans, "{query}: {body}"),
+                Err(text) => assert!(status == 400 && body.as_str().unwrap().contains(text), "{body}"),
+            }
+        }
+    }
+}

@@ -6,7 +6,7 @@ import { colorIndexes } from '../shared/color.js';
 import { setChildren, make } from '../shared/dom.js';
 import { pluralize, duration } from '../shared/format.js';
 import { operationLabel } from '../shared/names.js';
-import { notice } from '../shared/notice.js';
+import { notice, unreadableNotice } from '../shared/notice.js';
 import { AsyncPanel } from '../shared/panel.js';
 import { bindRowKeys } from '../shared/rows.js';
 import { onTimeZoneChange } from '../shared/settings.js';
@@ -41,15 +41,13 @@ export function open(root, page) {
     if (`${a} ${b}` === shownKey) return renderView();
     shownKey = `${a} ${b}`;
     renderView = () => {};
-    if (!a) {
-      // After Back, a request for the previous traces may still be running.
-      panel.cancel();
-      return setChildren(panel.body, notice('Choose two traces to compare', idForm('', '')));
-    }
+    // The previous traces must not stay under this address, even if the request fails.
+    panel.clear();
+    if (!a) return setChildren(panel.body, notice('Choose two traces to compare', idForm('', '')));
     void panel.show(
       (signal) => fetchJson('ui/compare', { a, b }, { signal }),
-      ({ value }, body) => {
-        if (value.missing) setChildren(body, missingNotice(value.missing, a, b));
+      ({ value, partial }, body) => {
+        if (value.missing) setChildren(body, partial ? unreadableNotice() : missingNotice(value.missing, a, b));
         else renderView = draw(body, a, b, value);
       },
     );

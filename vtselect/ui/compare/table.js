@@ -3,6 +3,7 @@
 import { pageUrl } from '../shared/address.js';
 import { icon, make } from '../shared/dom.js';
 import { count, pluralize, duration } from '../shared/format.js';
+import { button } from '../shared/notice.js';
 import { numericColumns, table } from '../shared/table.js';
 
 /** @typedef {import('./types.js').Step} Step */
@@ -10,11 +11,22 @@ import { numericColumns, table } from '../shared/table.js';
 /** @typedef {import('./types.js').CompareOptions & { tree: boolean }} TableOptions */
 /** @typedef {{ open: boolean, depth: number, has: boolean, toggle: () => void }} FoldState `has`: true if the step has children */
 
-const MAX_ROWS = 200;
+const ROWS_PER_PAGE = 1000;
 /** In the tree, a path starts expanded if a descendant accounts for this fraction of the largest difference. */
 const EXPAND_THRESHOLD = 0.05;
-/** Differences below this fraction of the largest one are ignored. */
+/** A difference is significant from this fraction of the largest one. */
 const EQUAL_THRESHOLD = 0.001;
+/** So is a difference of at least this many nanoseconds that doubles or halves the time of a step. */
+const MIN_DOUBLING = 1e6;
+
+/** @param {Step} step */
+const hasFailures = (step) => step.a.failed > 0 || step.b.failed > 0;
+
+/** @param {Step} step @param {number} largest The largest difference of any step */
+function isSignificant({ a, b }, largest) {
+  const difference = Math.abs(a.own - b.own);
+  return a.calls !== b.calls || difference >= largest * EQUAL_THRESHOLD || difference >= Math.max(MIN_DOUBLING, Math.min(a.own, b.own));
+}
 
 /** @param {Step[]} steps @param {'time' | 'own'} time */
 const largestDifference = (steps, time) => steps.reduce((max, step) => Math.max(max, Math.abs(step.a[time] - step.b[time])), 1);
@@ -26,19 +38,12 @@ export function stepTable({ steps: all, by_difference: order }, options) {
   const body = make('tbody', {});
   if (options.tree) renderTree(body, all, max, options);
   else {
-    const differing = order
+    const failsDifferently = (/** @type {Step} */ step) => Number(step.a.failed !== step.b.failed);
+    const listed = order
       .flatMap((index) => all[index] ?? [])
-      .filter((step) => step.a.calls !== step.b.calls || Math.abs(step.a.own - step.b.own) >= max * EQUAL_THRESHOLD);
-    body.append(...differing.slice(0, MAX_ROWS).map((step) => stepRow(step, options, max)));
-    const rest = all.length - Math.min(differing.length, MAX_ROWS);
-    if (rest > 0)
-      body.append(
-        make(
-          'tr',
-          {},
-          make('td', { colspan: '6', class: 'second small' }, `${pluralize(rest, 'more step')} with no significant difference`),
-        ),
-      );
+      .filter((step) => hasFailures(step) || isSignificant(step, max))
+      .sort((a, b) => failsDifferently(b) - failsDifferently(a));
+    renderList(body, listed, all.length - listed.length, (step) => stepRow(step, options, max));
   }
   const bars = options.tree ? 'total time of each step' : 'self time of each step';
   return table(
@@ -48,6 +53,23 @@ export function stepTable({ steps: all, by_difference: order }, options) {
   );
 }
 
+/** @param {HTMLElement} body @param {Step[]} steps @param {number} similarCount @param {(step: Step) => HTMLElement} toRow */
+function renderList(body, steps, similarCount, toRow) {
+  const rest = steps.slice(ROWS_PER_PAGE);
+  const footer = make('tr', {});
+  const showMore = () => {
+    footer.remove();
+    renderList(body, rest, similarCount, toRow);
+  };
+  const content =
+    rest.length > 0
+      ? [`${pluralize(rest.length, 'more step')} with differences or failures. `, button('Show more', showMore, 'act')]
+      : `${pluralize(similarCount, 'more step')} with no significant difference`;
+  footer.append(make('td', { colspan: '6', class: 'second small' }, content));
+  body.append(...steps.slice(0, ROWS_PER_PAGE).map(toRow));
+  if (rest.length > 0 || similarCount > 0) body.append(footer);
+}
+
 /** @param {HTMLElement} body @param {Step[]} all @param {number} max @param {TableOptions} options */
 function renderTree(body, all, max, options) {
   /** Indexes of the expanded steps. @type {Set<number>} */
@@ -55,7 +77,7 @@ function renderTree(body, all, max, options) {
   const maxSelfDifference = largestDifference(all, 'own');
   for (const step of all) {
     const isSimilar = step.a.calls > 0 === step.b.calls > 0 && Math.abs(step.a.own - step.b.own) < maxSelfDifference * EXPAND_THRESHOLD;
-    if (isSimilar) continue;
+    if (isSimilar && !hasFailures(step)) continue;
     for (let parent = step.parent; parent !== null && !open.has(parent); parent = all[parent]?.parent ?? null) open.add(parent);
   }
   const draw = () => {
@@ -104,6 +126,8 @@ function stepRow(step, options, max, fold) {
       step.name,
       step.wait && make('span', { class: 'second' }, ', waiting in a queue'),
       onlyLabel && [' ', make('span', { class: 'step-only' }, onlyLabel)],
+      failureLink(step.a, options.names.a),
+      failureLink(step.b, options.names.b),
     ),
     make('td', { class: 'n' }, exampleLink(step.a, time)),
     make('td', { class: 'n' }, exampleLink(step.b, time)),
@@ -142,4 +166,11 @@ function foldButton(step, { open, has, toggle }) {
 function exampleLink(side, time) {
   if (side.calls === 0) return '–';
   return make('a', { href: pageUrl(`trace/${side.trace}`, { span: side.span }) }, duration(side[time]));
+}
+
+/** A link to a failed call of the step, if it has one. @param {StepStats} side @param {string} name */
+function failureLink(side, name) {
+  if (side.failed === 0) return null;
+  const href = pageUrl(`trace/${side.failed_trace}`, { span: side.failed_span });
+  return make('a', { class: 'step-failed', href }, `${count(side.failed)} failed in ${name.toLowerCase()}`);
 }

@@ -9,6 +9,10 @@ export interface StepStats {
   /** An example: the longest call. */
   trace: string | null;
   span: string | null;
+  /** Number of failed calls, and one of them. */
+  failed: number;
+  failed_trace: string | null;
+  failed_span: string | null;
 }
 
 export interface Step {

@@ -86,7 +86,7 @@ export function valueTable(comparison, options) {
     );
   const { values, steps_with_values: comparedSteps } = comparison;
   const notes = [
-    values.length === 0 && comparedSteps > 0 && 'No attribute differs.',
+    values.length === 0 && comparedSteps > 0 && 'No attribute of the compared calls differs.',
     values.length > MAX_ROWS && `Showing the first ${MAX_ROWS} of ${count(values.length)}.`,
     comparedSteps > 0
       ? `Compared: the longest call in each of the ${pluralize(comparedSteps, 'common step')} that differ most.`

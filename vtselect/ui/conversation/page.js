@@ -5,7 +5,7 @@ import { fetchJson } from '../shared/api.js';
 import { colorIndex } from '../shared/color.js';
 import { setChildren, icon, make } from '../shared/dom.js';
 import { count, pluralize, duration } from '../shared/format.js';
-import { button, notice } from '../shared/notice.js';
+import { button, notice, unreadableNotice } from '../shared/notice.js';
 import { AsyncPanel } from '../shared/panel.js';
 import { announce } from '../shared/toast.js';
 import { onTimeZoneChange } from '../shared/settings.js';
@@ -29,8 +29,9 @@ export function open(root, { signal }) {
     if (key === shownKey) return goToTurn();
     shownKey = key;
     document.title = `Conversation ${id} · vt`;
+    // The previous turns must not stay under this address, even if the request fails.
+    panel.clear();
     if (!id) {
-      panel.cancel();
       return setChildren(
         panel.body,
         notice('No conversation selected', make('p', {}, 'Open a conversation from a trace whose spans have a conversation ID.')),
@@ -42,7 +43,14 @@ export function open(root, { signal }) {
         return /** @type {Transcript} */ ({ ...value, partial, hasMessages: true });
       },
       (transcript, body) => {
-        setChildren(body, transcript.turns.length > 0 ? conversationView(id, transcript, signal) : notFoundNotice(id));
+        setChildren(
+          body,
+          transcript.turns.length > 0
+            ? conversationView(id, transcript, signal)
+            : transcript.partial
+              ? unreadableNotice()
+              : notFoundNotice(id),
+        );
         announce(`Conversation with ${pluralize(transcript.turns.length, 'turn')}`);
         goToTurn();
       },

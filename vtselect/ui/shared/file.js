@@ -3,7 +3,12 @@
 import { getParam } from './address.js';
 import { apiFetch } from './api.js';
 
-/** @typedef {{ name: string, trace: any }} LoadedFile `trace`: one trace in the format of Jaeger's API: `{traceID, spans, processes}` */
+/**
+ * @typedef {object} LoadedFile
+ * @property {string} name
+ * @property {any} trace One trace in the format of Jaeger's API: `{traceID, spans, processes}`
+ * @property {Blob | null} original The content before the server converted it, which has more detail. Null if it was not converted
+ */
 /** @typedef {{ data: any[], warnings: string[] }} FileContents `data`: traces in the format of Jaeger's API */
 
 /** @type {Map<string, LoadedFile>} */
@@ -18,11 +23,14 @@ export const currentFile = () => loadedFiles.get(getParam('file')) ?? null;
  * @returns {Promise<string[]>} Warnings about parts of the file that were left out
  */
 export async function loadFile(file) {
-  const { data, warnings } = parseJaeger(await file.text()) ?? (await convertToJaeger(file));
+  // A copy, because a file cannot be read again after it has changed on disk.
+  const content = new Blob([await file.arrayBuffer()]);
+  const parsed = parseJaeger(await content.text());
+  const { data, warnings } = parsed ?? (await convertToJaeger(content));
   const traces = data.filter((item) => item?.spans?.length);
   if (traces.length === 0) throw new Error(`no trace found in ${file.name}`);
   const trace = traces.reduce((best, trace) => (trace.spans.length > best.spans.length ? trace : best));
-  loadedFiles.set(file.name, { name: file.name, trace });
+  loadedFiles.set(file.name, { name: file.name, trace, original: parsed ? null : content });
   return warnings;
 }
 
@@ -38,7 +46,7 @@ function parseJaeger(text) {
   }
 }
 
-/** @param {File} file @returns {Promise<FileContents>} */
+/** @param {Blob} file @returns {Promise<FileContents>} */
 async function convertToJaeger(file) {
   const response = await apiFetch('jaeger/api/transform', {}, { body: file });
   /** @type {{ data: any[], errors: { msg: string }[] | null }} */

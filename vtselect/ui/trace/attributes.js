@@ -133,7 +133,7 @@ function actionsOf(key, value, type, level, context) {
     copyButton,
     make('a', { class: 'act', href: explore(filter) }, 'Include'),
     make('a', { class: 'act', href: explore(`!${filter}`) }, 'Exclude'),
-    level.startsWith('event') ? null : button('Show in rows', () => context.column(field), 'act'),
+    /^(event|link):/.test(level) ? null : button('Show in rows', () => context.column(field), 'act'),
     countButton,
   ];
 }

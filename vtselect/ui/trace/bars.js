@@ -1,6 +1,7 @@
 // The bars of a row as SVG paths in pixels.
 
 import { timeStep } from '../shared/chart.js';
+import { duration } from '../shared/format.js';
 
 /** @typedef {[from: number, to: number]} Interval Nanoseconds */
 /** @typedef {{ from: number, to: number, width: number }} Scale The visible time range and its width in pixels */
@@ -125,4 +126,22 @@ export function ticks(scale) {
   const found = [];
   for (let time = Math.ceil(scale.from / step) * step; time < scale.to; time += step) found.push(time);
   return found;
+}
+
+/** The smallest step that the usual format of a duration shows at this time. @param {number} time */
+function usualResolution(time) {
+  if (time < 60 * SECOND) return 10 ** (Math.floor(Math.log10(time)) - 2);
+  if (time < 3600 * SECOND) return SECOND;
+  return time < 86_400 * SECOND ? 60 * SECOND : 3600 * SECOND;
+}
+
+/** The label of a tick. On a zoomed axis, it has as many digits as the ticks need to differ. @param {number} time @param {number[]} all */
+export function tickLabel(time, all) {
+  if (time === 0) return '0';
+  const [first = 0, second = Infinity] = all;
+  const [step, last] = [second - first, all.at(-1) ?? time];
+  if (step >= usualResolution(last)) return duration(time);
+  const [exponent, unit] = last >= SECOND ? [9, 's'] : last >= 1e6 ? [6, 'ms'] : [3, 'µs'];
+  const decimals = Math.max(0, exponent - Math.floor(Math.log10(Math.round(step))));
+  return `${(time / 10 ** exponent).toFixed(decimals)} ${unit}`;
 }

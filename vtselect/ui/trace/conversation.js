@@ -4,8 +4,10 @@ import { entriesByTurn, entryList, omittedEntriesNote, missingContentNote } from
 import { pageUrl } from '../shared/address.js';
 import { setChildren, make, loadStyle } from '../shared/dom.js';
 import { errorNotice, notice, partialNote } from '../shared/notice.js';
+import { occurrences } from './highlight.js';
 
 /** @typedef {import('./view.js').TraceView} TraceView */
+/** @typedef {import('../conversation/transcript.js').NestedEntry} NestedEntry */
 
 const MAX_HIGHLIGHTS = 2000;
 
@@ -37,13 +39,20 @@ export async function conversation(view, options) {
   const content = () => {
     const { transcript, transcriptError } = view;
     const turn = transcript?.turns[0];
-    if (options.fromFile)
-      return notice('The conversation view is not available for files', make('p', {}, 'Their attributes are not sent to the server.'));
+    if (options.fromFile) return notice('The conversation view is not available for files');
     if (transcriptError && !transcript?.hasMessages) return errorNotice(transcriptError, options.again);
     if (!transcript?.hasMessages) return make('p', { class: 'second', role: 'status' }, 'Loading …');
     if (!turn) return notice('This trace has no model, tool or agent spans');
-    const entries = entryList(entriesByTurn(transcript)[0] ?? [], { currency: transcript.currency, href, signal: options.signal });
-    return [transcript.partial && partialNote(), missingContentNote(transcript), entries, omittedEntriesNote(turn)];
+    const all = entriesByTurn(transcript)[0] ?? [];
+    const shownIds = new Set(view.model.trace.id.filter((_, span) => view.isShown(span)));
+    const shown = view.isNarrowed ? entriesOfSpans(all, shownIds) : all;
+    return [
+      transcript.partial && partialNote(),
+      view.isNarrowed && make('p', { class: 'note' }, 'Only the entries of the chosen spans are shown.'),
+      missingContentNote(transcript),
+      entryList(shown, { currency: transcript.currency, href, signal: options.signal }),
+      omittedEntriesNote(turn),
+    ];
   };
   const markSelected = () => {
     const id = view.model.trace.id[view.selected] ?? '';
@@ -53,12 +62,12 @@ export async function conversation(view, options) {
     if (id !== clicked && view.selected !== view.model.root) found?.scrollIntoView({ block: 'nearest' });
     clicked = '';
   };
-  view.watch(['transcript'], () => {
+  view.watch(['transcript', 'scope'], () => {
     setChildren(body, content());
     markSelected();
   });
   view.watch(['selected'], markSelected);
-  view.watch(['transcript', 'matches'], () => highlight(body, view.find));
+  view.watch(['transcript', 'scope', 'matches'], () => highlight(body, view.highlighted));
   // The element cannot be scrolled until it is attached to the page.
   let isVisible = false;
   const resizeObserver = new ResizeObserver(() => {
@@ -70,18 +79,21 @@ export async function conversation(view, options) {
   return element;
 }
 
-/** Highlights the search words without changing the DOM. @param {HTMLElement} body @param {string} find */
+/** The entries of some spans, with the entries that contain them. @param {NestedEntry[]} entries @param {Set<string>} ids @returns {NestedEntry[]} */
+function entriesOfSpans(entries, ids) {
+  const narrowed = entries.map((entry) => ({ ...entry, inner: entriesOfSpans(entry.inner, ids) }));
+  return narrowed.filter((entry) => ids.has(entry.span) || entry.inner.length > 0);
+}
+
+/** Highlights the searched text without changing the DOM. @param {HTMLElement} body @param {string} find */
 function highlight(body, find) {
   if (!('highlights' in CSS)) return;
-  const words = find.toLowerCase().split(/\s+/).filter(Boolean);
   const found = new Highlight();
   const texts = document.createTreeWalker(body, NodeFilter.SHOW_TEXT);
-  for (let node = texts.nextNode(); node && words.length > 0; node = texts.nextNode()) {
-    const text = node.textContent?.toLowerCase() ?? '';
-    for (const word of words) {
-      for (let offset = text.indexOf(word); offset >= 0 && found.size < MAX_HIGHLIGHTS; offset = text.indexOf(word, offset + word.length)) {
-        found.add(new StaticRange({ startContainer: node, startOffset: offset, endContainer: node, endOffset: offset + word.length }));
-      }
+  for (let node = texts.nextNode(); node && find !== ''; node = texts.nextNode()) {
+    for (const { index, 0: text } of occurrences(node.textContent ?? '', find)) {
+      if (found.size >= MAX_HIGHLIGHTS) break;
+      found.add(new StaticRange({ startContainer: node, startOffset: index, endContainer: node, endOffset: index + text.length }));
     }
   }
   CSS.highlights.set('found', found);

@@ -6,12 +6,13 @@ import { setChildren, icon, make } from '../shared/dom.js';
 import { count, duration, formatPercent } from '../shared/format.js';
 import { button } from '../shared/notice.js';
 import { AsyncPanel } from '../shared/panel.js';
+import { copyText } from '../shared/toast.js';
 import { longestPause, toAnnotation } from './annotations.js';
 import { attributeList } from './attributes.js';
 import { formatCallCount } from './causes.js';
 import { describeConcurrency } from './concurrency.js';
 import { linkList } from './links.js';
-import { SPAN_KINDS, endOf, hasFailed, nameOf, serviceOf } from './outline.js';
+import { SPAN_KINDS, detailsOf, endOf, hasFailed, nameOf, serviceOf } from './outline.js';
 import { externalLinksFor } from './templates.js';
 import { fetchBaselineRank } from './baseline.js';
 import { timeOutsideServer } from './transit.js';
@@ -58,7 +59,7 @@ export function detailsPanel(view, options) {
     const group = view.group(view.row);
     // The index may change as spans arrive, so key by ID to keep the loaded details. The kind is included because the client and server
     // spans of a call may share an ID.
-    const key = `${trace.id[span]} ${trace.kind[span]} ${group ? 'group' : 'span'}`;
+    const key = `${trace.traces[trace.of[span] ?? 0]?.traceId} ${trace.id[span]} ${trace.kind[span]} ${group ? 'group' : 'span'}`;
     setChildren(
       facts,
       group
@@ -67,6 +68,8 @@ export function detailsPanel(view, options) {
     );
     if (key === shownKey) return;
     [shownKey, baselineTexts] = [key, BASELINE_PLACEHOLDER];
+    // The details of the previous span must not stay under this name, even if the request fails.
+    panel.clear();
     clearTimeout(timer);
     timer = window.setTimeout(() => (isClosed() ? (shownKey = '') : void load(trace, span, key)), DEBOUNCE_MS);
   };
@@ -74,14 +77,11 @@ export function detailsPanel(view, options) {
   const load = async (trace, span, key) => {
     const id = trace.id[span] ?? '';
     const baselineRequest = options.source.fromFile ? null : fetchBaselineRank(trace, span, options.signal).catch(() => undefined);
-    const start = trace.origin + BigInt(Math.round((trace.start[span] ?? 0) - (trace.moved[span] ?? 0)));
     await panel.show(
-      async (signal) => {
-        const found = await options.linked.source(trace.of[span] ?? 0).spans([id], signal);
-        return found.find((span) => span.start === start) ?? found[0];
-      },
+      async (signal) => detailsOf(trace, span, await options.linked.source(trace.of[span] ?? 0).spans([id], signal)),
       (details, body) => {
-        if (!details) return setChildren(body, make('p', { class: 'second' }, 'This span is no longer stored.'));
+        if (!details)
+          return setChildren(body, make('p', { class: 'second' }, 'This span is no longer stored, or its storage cannot be read.'));
         setChildren(body, spanSections(view, trace, span, details, options));
         element.scrollTop = 0;
       },
@@ -111,6 +111,7 @@ export function detailsPanel(view, options) {
  */
 function spanFacts(view, span, baselineTexts) {
   const { trace } = view.model;
+  const id = trace.id[span] ?? '';
   const elapsed = trace.duration[span] ?? 0;
   const selfTime = trace.self[span] ?? 0;
   const failed = hasFailed(trace, span);
@@ -140,6 +141,7 @@ function spanFacts(view, span, baselineTexts) {
           failed && status === 'unset' && ' (status unset)',
         ],
       ],
+      ['Span ID', make('button', { type: 'button', class: 'act mono', title: 'Copy', onclick: () => copyText(id, 'the span ID') }, id)],
     ]),
     outside?.isNotable &&
       make('p', { class: 'second small' }, 'Most of this call passed in the network, a proxy or a queue between the two services.'),
@@ -257,7 +259,7 @@ function spanSections(view, trace, span, details, options) {
   const eventsExplainTime = longestPause(trace, span, toAnnotation(details).events) !== null;
   const lists = [
     ...(eventsExplainTime ? [events, attributes] : [attributes, events]),
-    linkList(view, details, options.linked),
+    linkList(view, details, options.linked, context),
     attributeList('Resource', details.resource, 'resource_attr:', context),
     attributeList('Scope', details.scope, 'scope_attr:', context),
   ];

@@ -1,45 +1,60 @@
-// The Find field. It searches the row texts immediately. Input without a match may be a filter, which the server evaluates.
+// The Find field. It reads text as the filter bar does, and the server evaluates the filter on the spans of the trace.
 
 import { FAILED_FILTER, FAILURE_WORDS } from '../shared/logsql.js';
-import { queryRows } from '../shared/api.js';
 import { icon, make } from '../shared/dom.js';
 import { count } from '../shared/format.js';
-import { fetchFields } from '../filter/suggest.js';
-import { correctQuery, resolveField } from '../filter/corrections.js';
-import { formatCondition } from '../filter/parse.js';
-import { matchComparison, buildCondition, parseLabeledTerm } from '../filter/input.js';
-import { findIds, findInMessages, findText, isFilter } from './find.js';
+import { lookUpTyped } from '../filter/lookup.js';
+import { joinTerms } from '../filter/parse.js';
+import { locateSpans } from './find.js';
 
 /** @typedef {import('./view.js').TraceView} TraceView */
+/** @typedef {import('./linked.js').LinkedTraces} LinkedTraces */
+/** @typedef {{ isPending: true } | { problem: string } | import('./find.js').LocatedSpans} SearchState */
 
-const DEBOUNCE_MS = 250;
-const DAY = 86_400_000_000_000n;
+const DEBOUNCE_MS = 200;
 
-/** Parses a single comparison as the filter bar does. Anything else is LogsQL. @param {string} typed @param {string[]} known */
-async function filterOf(typed, known) {
-  const [, name = '', operator = '', value = ''] = matchComparison(typed) ?? [];
-  if (!/^[\w.-]+$/.test(name) || /[=<>~:#|]/.test(value)) return correctQuery(parseLabeledTerm(typed, known).text);
-  return formatCondition(buildCondition(await resolveField(name, known), operator, value, known));
+/** @param {string} typed @param {LinkedTraces} linked @param {AbortSignal} signal */
+async function findTyped(typed, linked, signal) {
+  const find = (/** @type {string} */ filter) => Promise.all(linked.sources.map((source) => source.find(filter, signal)));
+  // A file or an archived trace may have keys that no stored span has.
+  const hasMatch = async (/** @type {string} */ filter) => (await find(filter)).some(({ spans }) => spans.length > 0);
+  const filter = joinTerms(await lookUpTyped(typed, hasMatch));
+  // The rows say "failed", although no field has that word.
+  return find(FAILURE_WORDS.test(typed) ? `${filter} or ${FAILED_FILTER}` : filter);
 }
 
-/** @param {TraceView} view @param {{ fromFile: boolean, signal: AbortSignal }} options */
+/** @param {TraceView} view @param {SearchState} state */
+function describe(view, state) {
+  if ('isPending' in state) return 'searching …';
+  if ('problem' in state) return state.problem;
+  const [index, total] = [view.matches.indexOf(view.selected), view.matches.length];
+  const omissions = [state.notShown > 0 && `${count(state.notShown)} in spans not shown`, state.partial && 'some spans were not searched'];
+  const none = omissions.some(Boolean) ? '0 found' : 'no matches';
+  const found = total === 0 ? none : index < 0 ? `${count(total)} found` : `${count(index + 1)} of ${count(total)}`;
+  return [found, ...omissions].filter(Boolean).join(', ');
+}
+
+/** @param {TraceView} view @param {{ linked: LinkedTraces, signal: AbortSignal }} options */
 export function findField(view, options) {
   const status = make('span', { class: 'small', role: 'status' });
   const input = make('input', {
     type: 'text',
     'aria-label': 'Find in this trace',
     placeholder: 'Find in this trace',
-    title: 'Words, or a filter such as duration:>5ms',
+    title: 'Any text or ID, or a filter such as duration > 5ms',
     autocomplete: 'off',
     spellcheck: 'false',
-    oninput: () => search(),
+    oninput: () => {
+      pendingStep = 0;
+      search();
+    },
     onkeydown: (/** @type {KeyboardEvent} */ event) => onKeyDown(event),
   });
   /** @param {'up' | 'down'} iconName @param {string} label @param {-1 | 1} step */
   const step = (iconName, label, step) =>
     make(
       'button',
-      { type: 'button', class: 'find-step', 'aria-label': label, hidden: true, onclick: () => view.selectNext(view.matches, step) },
+      { type: 'button', class: 'find-step', 'aria-label': label, hidden: true, onclick: () => selectNext(step) },
       icon(iconName),
     );
   const steps = [step('up', 'Previous match', -1), step('down', 'Next match', 1)];
@@ -47,48 +62,46 @@ export function findField(view, options) {
   /** @type {AbortController | undefined} */
   let pending;
   let timer = 0;
-  let problem = '';
+  /** @type {SearchState} */
+  let state = { spans: new Int32Array(0), notShown: 0, partial: false };
+  /** The step of an Enter that was pressed before the result arrived. @type {-1 | 0 | 1} */
+  let pendingStep = 0;
 
-  const search = (wait = DEBOUNCE_MS) => {
-    const typed = input.value.trim();
+  const cancel = () => {
     pending?.abort();
     clearTimeout(timer);
-    problem = '';
-    const { model, transcript } = view;
-    const rowMatches = findText(model.trace, typed);
-    const found = transcript?.turns.length
-      ? Int32Array.from(new Set([...rowMatches, ...findInMessages(model.trace, transcript.entries, typed)]))
-      : rowMatches;
-    const isFailed = FAILURE_WORDS.test(typed);
-    if (found.length > 0 || !(isFailed || isFilter(typed) || matchComparison(typed))) view.setMatches(typed, found);
-    else if (options.fromFile) {
-      problem = 'Filters are not available for files';
-      view.setMatches('', new Int32Array(0));
-    } else timer = window.setTimeout(() => void searchOnServer(isFailed ? FAILED_FILTER : typed), wait);
   };
-  /** @param {string} typed LogsQL or a simple comparison; it may end in a comment */
-  const searchOnServer = async (typed) => {
-    const controller = (pending = new AbortController());
-    const { trace } = view.model;
-    const traceFilter = `trace_id:in(${trace.traces.map((trace) => trace.traceId).join(',')})`;
-    try {
-      const known = await fetchFields({ query: traceFilter, range: { from: 0n, to: trace.origin + DAY, last: '' } });
-      const filter = await filterOf(
-        typed,
-        known.map(({ value }) => value),
+  /** @param {string} typed @param {SearchState} result */
+  const show = (typed, result) => {
+    state = result;
+    view.setMatches(typed, 'spans' in result ? result.spans : new Int32Array(0));
+    if (pendingStep) view.selectNext(view.matches, pendingStep);
+    pendingStep = 0;
+  };
+  const search = (wait = DEBOUNCE_MS) => {
+    const typed = input.value.trim();
+    cancel();
+    if (typed === '') return show('', { spans: new Int32Array(0), notShown: 0, partial: false });
+    const { signal } = (pending = new AbortController());
+    state = { isPending: true };
+    view.notify('search');
+    timer = window.setTimeout(async () => {
+      const result = await findTyped(typed, options.linked, signal).then(
+        (found) => locateSpans(view.model.trace, found),
+        (error) => ({ problem: error instanceof Error ? error.message : String(error) }),
       );
-      const found = await queryRows(`${traceFilter} (${filter}\n) | fields span_id`, {}, { signal: controller.signal });
-      if (controller.signal.aborted) return;
-      view.setMatches(input.value.trim(), findIds(view.model.trace, new Set(found.rows.map((row) => row['span_id'] ?? ''))));
-    } catch (error) {
-      if (controller.signal.aborted) return;
-      problem = error instanceof Error ? error.message : String(error);
-      view.setMatches(input.value.trim(), new Int32Array(0));
-    }
+      if (!signal.aborted) show(typed, result);
+    }, wait);
+  };
+  /** Selects the next match of the text in the field, and repeats a failed search. @param {-1 | 1} step */
+  const selectNext = (step) => {
+    if ('spans' in state) return view.selectNext(view.matches, step);
+    pendingStep = step;
+    if ('problem' in state) search(0);
   };
   /** @param {KeyboardEvent} event */
   const onKeyDown = (event) => {
-    if (event.key === 'Enter') view.selectNext(view.matches, event.shiftKey ? -1 : 1);
+    if (event.key === 'Enter') selectNext(event.shiftKey ? -1 : 1);
     else if (event.key === 'Escape' && input.value) setText('');
     else if (event.key === 'Escape') input.blur();
     else return;
@@ -96,30 +109,19 @@ export function findField(view, options) {
   };
   /** @param {string} text */
   const setText = (text) => {
-    if (input.value === text) return;
+    // The URL has the text without the space that the user may just have typed.
+    if (input.value === text || (text !== '' && input.value.trim() === text)) return;
     input.value = text;
     search(0);
   };
 
-  options.signal.addEventListener('abort', () => pending?.abort());
+  options.signal.addEventListener('abort', cancel);
   // New spans may match, too.
   view.watch(['model'], () => input.value.trim() && search(0));
-  view.watch(['transcript'], () => input.value.trim() && view.transcript?.turns.length && search(0));
-  view.watch(['matches', 'selected'], () => {
-    const index = view.matches.indexOf(view.selected);
-    const total = view.matches.length;
-    status.textContent =
-      problem ||
-      (!input.value.trim()
-        ? ''
-        : total === 0
-          ? 'no matches'
-          : index < 0
-            ? `${count(total)} found`
-            : `${count(index + 1)} of ${count(total)}`);
-    status.title = problem;
-    element.classList.toggle('wrong', problem !== '');
-    for (const button of steps) button.hidden = total === 0;
+  view.watch(['search', 'matches', 'selected'], () => {
+    status.textContent = status.title = input.value.trim() && describe(view, state);
+    element.classList.toggle('wrong', 'problem' in state);
+    for (const button of steps) button.hidden = view.matches.length === 0;
   });
-  return { element, set: setText, focus: () => input.select(), text: () => input.value.trim(), look: search };
+  return { element, set: setText, focus: () => input.select(), text: () => input.value.trim() };
 }

@@ -5,15 +5,15 @@ import { isolatedNames, setChildren, make } from '../shared/dom.js';
 import { duration, bidiIsolate } from '../shared/format.js';
 import { shortenName } from '../shared/names.js';
 import { settingsEvents } from '../shared/settings.js';
-import { toPixel, ticks } from './bars.js';
-import { assignLanes } from './lanes.js';
-import { endOf, hasFailed, nameOf, serviceOf, waitInterval } from './outline.js';
+import { toPixel, tickLabel, ticks } from './bars.js';
+import { MIN_NOTABLE_WIDTH, flameBoxes } from './flame_boxes.js';
+import { MAX_LANES, assignLanes } from './lanes.js';
+import { hasFailed, nameOf, serviceOf, waitInterval } from './outline.js';
 
 /** @typedef {import('./view.js').TraceView} TraceView */
 
 const LANE_HEIGHT = 20;
 const AXIS_HEIGHT = 24;
-const MAX_CANVAS_HEIGHT = 16_000;
 const MIN_LABEL_WIDTH = 36;
 /** Approximate width of a character of a label, in pixels. */
 const CHARACTER_WIDTH = 7;
@@ -22,12 +22,15 @@ export class FlameGraph {
   /** @type {Record<string, string>} Colours of the theme */
   #colors = {};
   #frameId = 0;
+  /** @type {import('./flame_boxes.js').FlameBox[]} */
+  #boxes = [];
 
   /** @param {TraceView} view @param {AbortSignal} signal */
   constructor(view, signal) {
     this.view = view;
     this.lanes = assignLanes(view.model);
     this.canvas = make('canvas', { 'aria-hidden': 'true' });
+    this.note = make('p', { class: 'note' });
     this.tip = make('p', { class: 'flame-tip', role: 'status' });
     this.element = make(
       'div',
@@ -39,6 +42,7 @@ export class FlameGraph {
         onclick: (/** @type {MouseEvent} */ event) => this.#click(event),
         onpointermove: (/** @type {PointerEvent} */ event) => this.#onPointerMove(event),
       },
+      this.note,
       this.canvas,
       this.tip,
     );
@@ -47,8 +51,9 @@ export class FlameGraph {
     signal.addEventListener('abort', () => resizeObserver.disconnect());
     const theme = matchMedia('(prefers-color-scheme: dark)');
     for (const source of [theme, settingsEvents]) source.addEventListener('change', () => this.#onThemeChange(), { signal });
-    view.watch(['model'], () => {
-      this.lanes = assignLanes(view.model);
+    view.watch(['model', 'scope'], () => {
+      this.lanes = assignLanes(view.model, (span) => view.isShown(span));
+      setChildren(this.note, this.lanes.lines === MAX_LANES && 'The deepest spans share the last line. Choose a subtree to separate them.');
       this.#onThemeChange();
     });
     view.watch(['zoom', 'matches', 'causes', 'selected'], () => this.#scheduleDraw());
@@ -85,7 +90,7 @@ export class FlameGraph {
     const context = canvas.getContext('2d');
     if (!context || element.clientWidth === 0) return;
     const scale = this.#scale;
-    const height = Math.min(this.lanes.lines * LANE_HEIGHT + AXIS_HEIGHT, MAX_CANVAS_HEIGHT);
+    const height = this.lanes.lines * LANE_HEIGHT + AXIS_HEIGHT;
     const pixelRatio = Math.min(devicePixelRatio, height > 4000 ? 1 : 2);
     canvas.style.width = `${scale.width}px`;
     canvas.style.height = `${height}px`;
@@ -94,38 +99,31 @@ export class FlameGraph {
     context.font = `12px ${getComputedStyle(element).fontFamily}`;
     context.textBaseline = 'middle';
     this.#drawTicks(context, scale, height);
-    const { trace, tree } = view.model;
-    const matches = view.find ? new Set(view.matches) : null;
-    // The right edge of the last box in each lane. Further spans in the same pixel are skipped.
-    const laneEnds = new Float64Array(this.lanes.lines);
+    const { trace } = view.model;
     context.fillStyle = this.#color('var(--second)');
     for (const wait of view.waits.values()) {
+      if (!view.isShown(wait.span)) continue;
       const [left = 0, right = 0] = waitInterval(trace, wait).map((time) => Math.max(0, Math.min(scale.width, toPixel(scale, time))));
       context.fillRect(left, AXIS_HEIGHT + (this.lanes.lane[wait.span] ?? 0) * LANE_HEIGHT + LANE_HEIGHT / 2, right - left, 1);
     }
-    for (const span of tree.order) {
-      const from = trace.start[span] ?? 0;
-      if (from > scale.to || endOf(trace, span) < scale.from) continue;
-      const lane = this.lanes.lane[span] ?? 0;
-      const left = Math.max(0, toPixel(scale, from));
-      const right = Math.min(scale.width, toPixel(scale, endOf(trace, span)));
-      if (right - left < 1 && left < (laneEnds[lane] ?? 0) && span !== view.selected) continue;
-      const width = Math.max(1, right - left - 0.5);
-      laneEnds[lane] = left + width;
-      this.#drawBox(context, span, left, AXIS_HEIGHT + lane * LANE_HEIGHT, width, matches === null || matches.has(span));
-    }
+    this.#boxes = flameBoxes(view, this.lanes, scale);
+    for (const box of this.#boxes) this.#drawBox(context, box);
   }
 
-  /** @param {CanvasRenderingContext2D} context @param {number} span @param {number} left @param {number} top @param {number} width @param {boolean} isMatch */
-  #drawBox(context, span, left, top, width, isMatch) {
+  /** @param {CanvasRenderingContext2D} context @param {import('./flame_boxes.js').FlameBox} box */
+  #drawBox(context, { span, lane, left, width }) {
+    const top = AXIS_HEIGHT + lane * LANE_HEIGHT;
+    const isMatch = this.view.find === '' || this.view.isMatch(span);
     const { model, selected } = this.view;
     const { trace } = model;
     context.globalAlpha = isMatch ? 1 : 0.25;
     context.fillStyle = this.#color('var(--c)', model.color(span));
     context.fillRect(left, top + 1, width, LANE_HEIGHT - 2);
     if (hasFailed(trace, span)) {
-      context.fillStyle = this.#color('var(--failed)');
-      context.fillRect(left, top + LANE_HEIGHT - 4, width, 3);
+      // A line below a narrow box would be a dot.
+      const height = width <= 2 * MIN_NOTABLE_WIDTH ? LANE_HEIGHT - 2 : 3;
+      [context.globalAlpha, context.fillStyle] = [1, this.#color('var(--failed)')];
+      context.fillRect(left, top + LANE_HEIGHT - 1 - height, width, height);
     }
     if (width >= MIN_LABEL_WIDTH) {
       context.save();
@@ -148,29 +146,24 @@ export class FlameGraph {
 
   /** @param {CanvasRenderingContext2D} context @param {import('./bars.js').Scale} scale @param {number} height */
   #drawTicks(context, scale, height) {
-    for (const time of ticks(scale)) {
+    const all = ticks(scale);
+    for (const time of all) {
       const left = Math.round(toPixel(scale, time));
       context.fillStyle = this.#color('var(--line)');
       context.fillRect(left, 0, 1, height);
       context.fillStyle = this.#color('var(--second)');
-      if (left < scale.width - 56) context.fillText(time === 0 ? '0' : duration(time), left + 4, AXIS_HEIGHT / 2);
+      if (left < scale.width - 56) context.fillText(tickLabel(time, all), left + 4, AXIS_HEIGHT / 2);
     }
   }
 
   /** The span under the pointer, or -1. @param {MouseEvent} event */
   #spanAt(event) {
-    const box = this.canvas.getBoundingClientRect();
-    const scale = this.#scale;
-    const lane = Math.floor((event.clientY - box.top - AXIS_HEIGHT) / LANE_HEIGHT);
-    const time = scale.from + ((event.clientX - box.left) / scale.width) * (scale.to - scale.from);
-    const tolerance = (2 / scale.width) * (scale.to - scale.from);
-    const { trace } = this.view.model;
-    let best = -1;
-    for (let span = 0; span < trace.count; span++) {
-      if (this.lanes.lane[span] !== lane || (trace.start[span] ?? 0) - tolerance > time || endOf(trace, span) + tolerance < time) continue;
-      if (best < 0 || (trace.duration[span] ?? 0) > (trace.duration[best] ?? 0)) best = span;
-    }
-    return best;
+    const canvas = this.canvas.getBoundingClientRect();
+    const x = event.clientX - canvas.left;
+    const lane = Math.floor((event.clientY - canvas.top - AXIS_HEIGHT) / LANE_HEIGHT);
+    const topmostWithin = (/** @type {number} */ pixels) =>
+      this.#boxes.findLast((box) => box.lane === lane && x >= box.left - pixels && x <= box.left + box.width + pixels);
+    return (topmostWithin(0) ?? topmostWithin(2))?.span ?? -1;
   }
 
   /** @param {MouseEvent} event */

@@ -1,26 +1,18 @@
-// Highlights the search words in a text.
+// Highlights the searched text in a longer one.
 
+import { escapeRegExp } from '../filter/input.js';
 import { make } from '../shared/dom.js';
+
+/** The offset and the content of each occurrence, in any case. @param {string} text @param {string} find */
+export const occurrences = (text, find) => (find === '' ? [] : text.matchAll(new RegExp(escapeRegExp(find), 'gi')));
 
 /** @param {HTMLElement} element Receives the text @param {string} text @param {string} find */
 export function setHighlightedText(element, text, find) {
-  const words = find.toLowerCase().split(/\s+/).filter(Boolean);
-  const lowercase = text.toLowerCase();
-  // Some characters change length in lowercase, which would shift the offsets.
-  if (words.length === 0 || lowercase.length !== text.length || !words.some((word) => lowercase.includes(word))) {
-    element.textContent = text;
-    return;
-  }
   const parts = [];
   let offset = 0;
-  while (offset < text.length) {
-    const next = words
-      .map((word) => ({ word, place: lowercase.indexOf(word, offset) }))
-      .filter((item) => item.place >= 0)
-      .sort((a, b) => a.place - b.place || b.word.length - a.word.length)[0];
-    if (!next) break;
-    parts.push(text.slice(offset, next.place), make('mark', {}, text.slice(next.place, next.place + next.word.length)));
-    offset = next.place + next.word.length;
+  for (const { index, 0: found } of occurrences(text, find)) {
+    parts.push(text.slice(offset, index), make('mark', {}, found));
+    offset = index + found.length;
   }
   element.replaceChildren(...parts, text.slice(offset));
 }

@@ -44,12 +44,7 @@ export function jaegerOutline(trace, outcomeKeys = []) {
       parent: resolveParents(spans),
       start: spans.map((span) => (span.startTime - first) * 1000),
       duration: spans.map((span) => span.duration * 1000),
-      kind: spans.map((span) =>
-        Math.max(
-          0,
-          SPAN_KINDS.findIndex((kind) => kind === tag(span, 'span.kind')),
-        ),
-      ),
+      kind: spans.map(kindOf),
       status: spans.map(statusOf),
       name: spans.map((span) => names.place(String(span.operationName ?? ''))),
       service: spans.map((span) => services.place(String((span.process ?? trace.processes?.[span.processID])?.serviceName ?? ''))),
@@ -67,7 +62,7 @@ export function jaegerOutline(trace, outcomeKeys = []) {
 }
 
 /**
- * Returns the index of each span's parent: -1 for a root, and -2 if the parent is missing. The IDs of a file stay in the browser, so this
+ * Returns the index of each span's parent: -1 for a root, and -2 if the parent is missing. The outline of a file has no IDs, so this
  * repeats the rules of `common/model/src/span/parents.rs`. The server breaks cycles.
  * @param {any[]} spans
  * @returns {number[]}
@@ -85,6 +80,15 @@ function resolveParents(spans) {
   });
   const servers = firstWithId((_, index) => callers[index] !== undefined);
   return byId.map((parent, index) => callers[index] ?? servers.get(spans[parent]?.spanID) ?? parent);
+}
+
+/** The kind as in OTLP. @param {any} span */
+export function kindOf(span) {
+  const name = tag(span, 'span.kind');
+  return Math.max(
+    0,
+    SPAN_KINDS.findIndex((kind) => kind === name),
+  );
 }
 
 /** The status code as in OTLP. @param {any} span */
@@ -107,7 +111,7 @@ function groupByAttributes(spans, keys) {
   return [...groups.values()];
 }
 
-/** The server derives the errors of stored spans, but the texts of a file stay in the browser. @param {any[]} spans */
+/** The server derives the errors of stored spans, but the outline of a file has no texts. @param {any[]} spans */
 function recordedErrors(spans) {
   const exceptions = createStringTable();
   return spans.flatMap((span, index) => {

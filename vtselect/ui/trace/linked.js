@@ -34,6 +34,11 @@ export class LinkedTraces {
     return this.#sources[index] ?? this.mainSource;
   }
 
+  /** The source of each trace in the timeline. @returns {readonly TraceSource[]} */
+  get sources() {
+    return this.#sources;
+  }
+
   /** @param {Trace} trace The main trace */
   join(trace) {
     return this.#embedded.reduce((merged, item) => joinTraces(merged, item.trace, item.below), trace);

@@ -8,6 +8,7 @@ import { SERVICE } from '../shared/logsql.js';
 import { button } from '../shared/notice.js';
 import { popup } from '../shared/popup.js';
 import { showToast } from '../shared/toast.js';
+import { attributeList } from './attributes.js';
 
 /** @typedef {import('./types.js').Trace} Trace */
 /** @typedef {import('./types.js').SpanDetails} SpanDetails */
@@ -60,19 +61,23 @@ function linkTargets(row) {
   });
 }
 
-/** The links of a span, for its details. @param {TraceView} view @param {SpanDetails} details @param {LinkedTraces} linked */
-export function linkList(view, details, linked) {
+/**
+ * The links of a span, for its details.
+ * @param {TraceView} view @param {SpanDetails} details @param {LinkedTraces} linked @param {import('./attributes.js').AttributeContext} context
+ */
+export function linkList(view, details, linked, context) {
   const element = make('section', { class: 'links' });
-  /** @param {Link[]} links */
-  const draw = (links) =>
-    setChildren(
-      element,
-      links.length > 0 && make('h3', {}, 'Links'),
-      links.map((link) => entry(view, link, linked)),
-    );
-  const outgoing = details.links.map((link) => ({ own: details.id, traceId: link.traceId, spanId: link.spanId, names: [], to: true }));
-  draw(outgoing);
-  void linked.links.then((links) => draw([...outgoing, ...links.filter((link) => !link.to && link.own === details.id)]));
+  const add = (/** @type {(Element | null)[]} */ entries) => {
+    if (entries.length > 0 && !element.hasChildNodes()) element.append(make('h3', {}, 'Links'));
+    element.append(...entries.filter((entry) => entry !== null));
+  };
+  for (const { traceId, spanId, attributes } of details.links) {
+    const link = { own: details.id, traceId, spanId, names: [], to: true };
+    add([entry(view, link, linked), attributeList('', attributes, 'link:link_attr:', context)]);
+  }
+  void linked.links.then((links) =>
+    add(links.filter((link) => !link.to && link.own === details.id).map((link) => entry(view, link, linked))),
+  );
   return element;
 }
 

@@ -8,7 +8,6 @@ import { table } from '../shared/table.js';
 import { hasFailed, nameOf, operationKey, serviceOf } from './outline.js';
 
 /** @typedef {import('./view.js').TraceView} TraceView */
-/** @typedef {import('./model.js').TraceModel} TraceModel */
 /** @typedef {{ span: number, calls: number, total: number, self: number, critical: number, failed: number }} OperationStats `span`: its longest call */
 
 const COLUMNS = /** @type {const} */ ([
@@ -20,12 +19,13 @@ const COLUMNS = /** @type {const} */ ([
 ]);
 const MAX_ROWS = 500;
 
-/** @param {TraceModel} model @returns {OperationStats[]} */
-export function operationsOf(model) {
-  const { trace } = model;
+/** @param {TraceView} view @returns {OperationStats[]} */
+export function operationsOf(view) {
+  const { trace } = view.model;
   /** @type {Map<number, OperationStats>} */
   const found = new Map();
   for (let span = 0; span < trace.count; span++) {
+    if (!view.isInScope(span)) continue;
     const key = operationKey(trace, span);
     let stats = found.get(key);
     if (!stats) found.set(key, (stats = { span, calls: 0, total: 0, self: 0, critical: 0, failed: 0 }));
@@ -46,9 +46,10 @@ export function operations(view, signal) {
   let sortKey = order();
   const draw = () => {
     sortKey = order();
-    const { model } = view;
-    const all = operationsOf(model).sort((a, b) => b[sortKey] - a[sortKey] || b.total - a.total);
-    const max = Math.max(1, ...all.map((stats) => stats.critical));
+    const all = operationsOf(view).sort((a, b) => b[sortKey] - a[sortKey] || b.total - a.total);
+    const furtherFailed = all.slice(MAX_ROWS).filter((stats) => stats.failed > 0);
+    const shown = [...all.slice(0, MAX_ROWS), ...furtherFailed.slice(0, MAX_ROWS)];
+    const max = Math.max(1, ...shown.map((stats) => stats.critical));
     setChildren(
       element,
       table(
@@ -64,9 +65,10 @@ export function operations(view, signal) {
           ),
           make('th', { class: 'wide' }, make('span', { class: 'unseen' }, 'Share')),
         ],
-        all.slice(0, MAX_ROWS).map((stats) => operationRow(view, stats, max)),
+        shown.map((stats) => operationRow(view, stats, max)),
       ),
-      all.length > MAX_ROWS && make('p', { class: 'note' }, `${count(MAX_ROWS)} of ${count(all.length)} operations`),
+      view.isNarrowed && make('p', { class: 'note' }, 'Only the chosen spans are counted.'),
+      all.length > shown.length && make('p', { class: 'note' }, `${count(shown.length)} of ${count(all.length)} operations`),
     );
     markSelected();
   };
@@ -76,7 +78,7 @@ export function operations(view, signal) {
     for (const row of element.querySelectorAll('tr[data-operation]'))
       row.classList.toggle('on', row.getAttribute('data-operation') === String(selectedKey));
   };
-  view.watch(['model'], draw);
+  view.watch(['model', 'scope'], draw);
   view.watch(['selected'], markSelected);
   onUrlChange(() => sortKey !== order() && draw(), signal);
   return element;

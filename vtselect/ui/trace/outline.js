@@ -92,3 +92,13 @@ export function traceLength(trace) {
   for (let span = 0; span < trace.count; span++) last = Math.max(last, endOf(trace, span));
   return last;
 }
+
+/**
+ * Picks the details of a span. The client and server spans of a call may share an ID, so the start decides between them.
+ * @param {Trace} trace @param {number} span @param {import('./types.js').SpanDetails[]} loaded
+ */
+export function detailsOf(trace, span, loaded) {
+  const start = trace.origin + BigInt(Math.round((trace.start[span] ?? 0) - (trace.moved[span] ?? 0)));
+  const withId = loaded.filter((details) => details.id === trace.id[span]);
+  return withId.find((details) => details.start === start) ?? withId[0];
+}

@@ -113,7 +113,7 @@ function show(body, trace, completeness, source, signal) {
     }
     return found;
   };
-  const find = findField(view, options);
+  const find = findField(view, { linked, signal });
   const urlSync = syncViewToUrl(view, find, signal);
   applyUrlToView(view, find);
   const setRowAttribute = (/** @type {string} */ name) => {
@@ -167,7 +167,7 @@ function show(body, trace, completeness, source, signal) {
     conversation: async () => (await import('./conversation.js')).conversation(view, { ...options, again: reloadTranscript, showDetails }),
     flame: async () => new (await import('./flame.js')).FlameGraph(view, signal).element,
     operations: async () => (await import('./operations.js')).operations(view, signal),
-    events: async () => (await import('./events.js')).events(view, { source, signal }),
+    events: async () => (await import('./events.js')).events(view, { linked, signal }),
   };
   /** @type {Partial<Record<string, Promise<HTMLElement>>>} */
   const viewCache = {};

@@ -121,8 +121,8 @@ export class TimelineRow {
     const isMatch =
       view.keep && !group && view.only !== 'critical' ? (view.only === 'failed' ? failed : view.matches.includes(span)) : true;
     this.element.classList.toggle('above', !isMatch);
-    showName(this.service, 'span-service', service, view.find);
-    showName(this.name, 'span-name', name, view.find);
+    showName(this.service, 'span-service', service, view.highlighted);
+    showName(this.name, 'span-name', name, view.highlighted);
     this.repeatCount.textContent = group ? `×${count(group.members.length)}` : '';
     this.repeatCount.classList.toggle('warning', Boolean(causeFor('repeated')));
     const hidden =
@@ -147,7 +147,7 @@ export class TimelineRow {
     const hasFailure = failed || failedBelow > 0;
     this.remark.classList.toggle('failed', hasFailure);
     this.remark.classList.toggle('warning', !hasFailure && Boolean(causeFor('waited')));
-    setHighlightedText(this.remark, failed && !text ? 'failed' : text, view.find);
+    setHighlightedText(this.remark, failed && !text ? 'failed' : text, view.highlighted);
     if (hasFailure) this.remark.prepend(make('b', { class: 'exclaim', 'aria-hidden': 'true' }, '!'));
     this.remark.title = text;
     const elapsed = group ? groupDuration(trace, group) : (trace.duration[span] ?? 0);

@@ -9,6 +9,13 @@ import { readOutline, readOutlines } from './outline.js';
 
 /** @typedef {import('./types.js').TraceSource} TraceSource */
 /** @typedef {import('./types.js').Outline} Outline */
+/** @typedef {import('./types.js').FoundSpans} FoundSpans */
+
+/** Keeps the URL of a request short enough for proxies. */
+const MAX_IDS_PER_REQUEST = 150;
+/** A file in Jaeger's format has no size limit, so it is searched in parts of about this many characters. */
+const UPLOAD_CHARS = 2 ** 20;
+const HAS_EVENTS = '"event:event_time_unix_nano":* or "event:event_name":*';
 
 /** A row shows the first of these attributes that its span has. */
 const SUMMARY_ATTRIBUTES = [
@@ -42,8 +49,19 @@ export function serverSource(traceId, attribute = '') {
       return { trace: readOutlines(value)[0] ?? null, partial: partial || value.partial === true, truncation: value.truncation };
     },
     async spans(ids, signal) {
-      const { value } = await fetchJson('ui/spans', { trace_id: traceId, span_id: ids }, { signal });
-      return readOtlp(value);
+      const found = [];
+      for (let first = 0; first < ids.length; first += MAX_IDS_PER_REQUEST) {
+        const params = { trace_id: traceId, span_id: ids.slice(first, first + MAX_IDS_PER_REQUEST) };
+        found.push(...readOtlp((await fetchJson('ui/spans', params, { signal })).value));
+      }
+      return found;
+    },
+    async find(query, signal) {
+      const { value, partial } = await fetchJson('ui/find', { trace_id: traceId, query }, { signal });
+      return { spans: value.spans, partial };
+    },
+    findWithEvents(signal) {
+      return this.find(HAS_EVENTS, signal);
     },
     annotations: (ids, signal) => fetchAnnotations(traceId, ids, signal),
   };
@@ -53,24 +71,62 @@ export function serverSource(traceId, attribute = '') {
 export function fileSource() {
   const file = currentFile();
   if (!file) return null;
-  /** @type {Map<string, any>} */
-  const spans = new Map((file.trace.spans ?? []).map((/** @type {any} */ span) => [String(span.spanID), span]));
+  /** @type {any[]} */
+  const spans = file.trace.spans;
   return {
     fromFile: true,
     attribute: '',
     async outline(signal) {
       const { jaegerOutline } = await import('./jaeger.js');
       const outline = jaegerOutline(file.trace, (await serverInfo()).outcome_attributes);
-      return { trace: spans.size > 0 ? readOutline(await analyzeOutline(outline, signal)) : null, partial: false };
+      return { trace: spans.length > 0 ? readOutline(await analyzeOutline(outline, signal)) : null, partial: false };
     },
     async spans(ids) {
       const { jaegerSpan } = await import('./jaeger.js');
-      return ids.flatMap((id) => (spans.has(id) ? [jaegerSpan(file.trace, spans.get(id))] : []));
+      const wanted = new Set(ids);
+      return spans.filter((span) => wanted.has(String(span.spanID))).map((span) => jaegerSpan(file.trace, span));
+    },
+    find: (query, signal) => findInFile(file, query, signal),
+    async findWithEvents() {
+      const { kindOf } = await import('./jaeger.js');
+      const withEvents = spans.filter((span) => span.logs?.length);
+      return { spans: withEvents.map((span) => ({ id: String(span.spanID), kind: kindOf(span) })), partial: false };
     },
     async annotations(ids, signal) {
       return (await this.spans(ids, signal)).map(toAnnotation);
     },
   };
+}
+
+/**
+ * Has the server evaluate a filter on the spans of a file.
+ * @param {import('../shared/file.js').LoadedFile} file @param {string} query @param {AbortSignal} signal
+ * @returns {Promise<FoundSpans>}
+ */
+async function findInFile({ trace, original }, query, signal) {
+  // The original may have further traces.
+  const path = `ui/find?${new URLSearchParams(original ? { query, trace_id: trace.traceID } : { query })}`;
+  /** @type {FoundSpans} */
+  const found = { spans: [], partial: false };
+  for (const body of original ? [original] : splitForUpload(trace)) {
+    const { value, partial } = await fetchJson(path, {}, { body, signal });
+    found.spans = found.spans.concat(value.spans);
+    found.partial ||= partial;
+  }
+  return found;
+}
+
+/** Splits a trace in Jaeger's format into several documents. @param {any} trace */
+function* splitForUpload({ traceID, processes, spans }) {
+  for (let next = 0; next < spans.length;) {
+    const texts = [];
+    for (let length = 0; length < UPLOAD_CHARS && next < spans.length; next++) {
+      const text = JSON.stringify(spans[next]);
+      texts.push(text);
+      length += text.length;
+    }
+    yield `{"data":[{"traceID":${JSON.stringify(traceID)},"spans":[${texts.join(',')}],"processes":${JSON.stringify(processes ?? {})}}]}`;
+  }
 }
 
 /** Clamps a time from a file to an integer that the server can parse. @param {number} nanos */

@@ -58,7 +58,7 @@ export function syncViewToUrl(view, finder, signal) {
     // Setting the same URL would trigger a refresh.
     if (Object.entries(params).some(([name, value]) => getParam(name) !== (value ?? ''))) setParams(params, { replace: true });
   };
-  view.watch(['selected', 'matches', 'rows', 'zoom'], () => {
+  view.watch(['selected', 'search', 'matches', 'rows', 'zoom'], () => {
     if (isFirst) return;
     clearTimeout(timer);
     timer = window.setTimeout(write, DEBOUNCE_MS);

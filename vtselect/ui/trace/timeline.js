@@ -1,9 +1,9 @@
 // The span tree with its bars. It is virtualized: only visible rows have elements, so half a million spans scroll smoothly.
 
 import { make } from '../shared/dom.js';
-import { duration } from '../shared/format.js';
+import { button } from '../shared/notice.js';
 import { setSetting, getSetting } from '../shared/settings.js';
-import { toPixel, ticks } from './bars.js';
+import { toPixel, tickLabel, ticks } from './bars.js';
 import { ROW_HEIGHT, TimelineRow } from './row.js';
 
 /** @typedef {import('./view.js').TraceView} TraceView */
@@ -45,7 +45,13 @@ export class Timeline {
     const head = make(
       'div',
       { class: 'span-head', role: 'row', 'aria-rowindex': '1' },
-      make('span', { class: 'span-tree', role: 'columnheader' }, 'Span'),
+      make(
+        'span',
+        { class: 'span-tree', role: 'columnheader', 'aria-label': 'Span' },
+        'Span',
+        button('Collapse all', () => view.foldAll(false), 'act'),
+        button('Expand all', () => view.foldAll(true), 'act'),
+      ),
       make('span', { class: 'span-took', role: 'columnheader' }, 'Duration'),
       this.axis,
       divider,
@@ -185,8 +191,7 @@ export class Timeline {
     for (const time of all) {
       const left = `${toPixel(this.#scale, time)}px`;
       marks.push(make('i', { style: { left } }));
-      if (toPixel(this.#scale, time) < this.#scale.width - 56)
-        texts.push(make('span', { style: { left } }, time === 0 ? '0' : duration(time)));
+      if (toPixel(this.#scale, time) < this.#scale.width - 56) texts.push(make('span', { style: { left } }, tickLabel(time, all)));
     }
     this.ticks.replaceChildren(...marks);
     this.axis.replaceChildren(...texts);

@@ -52,6 +52,8 @@ export function bindTraceKeys(view, options) {
       { keys: 'X', description: 'Previous failed span', run: () => view.selectNext(view.failedSpans, -1) },
       { keys: '[', description: 'Collapse one level', run: () => view.changeLevel(-1) },
       { keys: ']', description: 'Expand one level', run: () => view.changeLevel(1) },
+      { keys: '{', description: 'Collapse all', run: () => view.foldAll(false) },
+      { keys: '}', description: 'Expand all', run: () => view.foldAll(true) },
       { keys: 'c', description: 'Critical path only', run: () => view.setRowFilter(view.only === 'critical' ? '' : 'critical') },
       { keys: 's', description: 'Only this subtree', run: () => view.showSubtree(view.subtree === selected() ? -1 : selected()) },
       {

@@ -211,6 +211,13 @@ export interface SpanDetails {
   dropped: string[];
 }
 
+/** The result of a search in one trace. */
+export interface FoundSpans {
+  spans: SpanRef[];
+  /** True if some spans could not be searched. */
+  partial: boolean;
+}
+
 /** Where a trace comes from: the server, or a file that was dropped on a page. */
 export interface TraceSource {
   fromFile: boolean;
@@ -219,6 +226,9 @@ export interface TraceSource {
   /** `trace` is null if it was not found. */
   outline(signal: AbortSignal): Promise<{ trace: Trace | null; partial: boolean; truncation?: string }>;
   spans(ids: string[], signal: AbortSignal): Promise<SpanDetails[]>;
+  /** The spans that match a LogsQL filter. */
+  find(query: string, signal: AbortSignal): Promise<FoundSpans>;
+  findWithEvents(signal: AbortSignal): Promise<FoundSpans>;
   /** May omit spans that have nothing to show. */
   annotations(ids: string[], signal: AbortSignal): Promise<SpanAnnotation[]>;
 }

@@ -10,8 +10,8 @@ import { childrenOf } from './tree.js';
 /** @typedef {import('./types.js').Cause} Cause */
 /** @typedef {import('./types.js').TraceAnalysis} TraceAnalysis */
 /**
- * @typedef {'model' | 'rows' | 'selected' | 'matches' | 'zoom' | 'causes' | 'transcript' | 'annotations'} Aspect
- *   A part of the state that can be watched
+ * @typedef {'model' | 'rows' | 'scope' | 'selected' | 'search' | 'matches' | 'zoom' | 'causes' | 'transcript' | 'annotations'} Aspect
+ *   A part of the state that can be watched. `scope`: the spans that all tabs show. `search`: a search has begun
  */
 /** @typedef {'' | 'matches' | 'failed' | 'critical'} RowFilter */
 
@@ -24,6 +24,8 @@ export class TraceView {
   #rows = null;
   /** @type {TraceAnalysis} */
   #analysis = { causes: [], waits: [] };
+  /** @type {Set<number>} */
+  #matching = new Set();
 
   /** @param {TraceModel} model */
   constructor(model) {
@@ -39,6 +41,7 @@ export class TraceView {
     /** The selected span, and the row with the keyboard focus. They differ for groups. */
     this.selected = model.root;
     this.row = model.root;
+    /** The text whose search found `matches`. */
     this.find = '';
     this.matches = new Int32Array(0);
     /** @type {RowFilter} */
@@ -115,6 +118,38 @@ export class TraceView {
     return tree.order.filter((span) => hasFailed(trace, span));
   }
 
+  /** The text to highlight. Rows also have texts that are no field of a span, and these alone are no match. */
+  get highlighted() {
+    return this.matches.length > 0 ? this.find : '';
+  }
+
+  /** @param {number} span */
+  isMatch(span) {
+    return this.#matching.has(span);
+  }
+
+  /** True if a filter, a subtree or a hidden service leaves out spans. */
+  get isNarrowed() {
+    return this.keep !== null || this.subtree >= 0 || this.hidden.includes(1);
+  }
+
+  /** True for the spans that trees show: those in scope, and their ancestors. @param {number} span */
+  isShown(span) {
+    if (this.hidden[this.model.trace.service[span] ?? 0] || (this.keep && !this.keep[span])) return false;
+    return this.subtree < 0 || this.#isBelow(span, this.subtree);
+  }
+
+  /** True for the spans that lists and totals include. @param {number} span */
+  isInScope(span) {
+    return this.isShown(span) && (!this.keep || this.#passesFilter(span));
+  }
+
+  /** @param {number} span */
+  #passesFilter(span) {
+    if (this.only === 'critical') return Boolean(this.model.onCriticalPath[span]);
+    return this.only === 'matches' ? this.isMatch(span) : hasFailed(this.model.trace, span);
+  }
+
   /** The group of a row, if it is one. @param {number} row */
   group(row) {
     return this.model.repeated.groups[row - this.model.trace.count];
@@ -134,6 +169,7 @@ export class TraceView {
     this.selected = span;
     this.row = span;
     if (!this.#hasRow(span)) {
+      if (!this.isShown(span)) this.notify('scope');
       if (this.keep && !this.keep[span]) this.setRowFilter('');
       if (this.subtree >= 0 && !this.#isBelow(span, this.subtree)) this.subtree = -1;
       this.hidden[this.model.trace.service[span] ?? 0] = 0;
@@ -175,24 +211,32 @@ export class TraceView {
     this.notify('rows');
   }
 
+  /** @param {boolean} open */
+  foldAll(open) {
+    this.expanded.fill(open ? 1 : 0);
+    this.pinned.clear();
+    this.notify('rows');
+  }
+
   /** Shows only some spans, with their ancestors. @param {RowFilter} only */
   setRowFilter(only) {
     const { trace, onCriticalPath: on, repeated } = this.model;
     this.only = only;
-    if (only === '') [this.keep, this.filteredOpen] = [null, null];
+    // A URL sets the filter before its search has a result.
+    if (only === '' || (only === 'matches' && this.find === '')) [this.keep, this.filteredOpen] = [null, null];
     else {
-      const matching = only === 'matches' ? new Set(this.matches) : null;
-      this.keep = only === 'critical' ? on : withAncestors(trace, (span) => (matching ? matching.has(span) : hasFailed(trace, span)));
+      this.keep = only === 'critical' ? on : withAncestors(trace, (span) => this.#passesFilter(span));
       this.filteredOpen = new Uint8Array(this.open.length).fill(1, 0, trace.count);
       if (only !== 'critical') this.filteredOpen.fill(1, trace.count, trace.count + repeated.groups.length);
     }
-    this.notify('rows', 'matches');
+    this.notify('rows', 'scope', 'matches');
   }
 
   /** @param {string} text @param {Int32Array} matches */
   setMatches(text, matches) {
     this.find = text;
     this.matches = matches.slice().sort((a, b) => (this.model.rank[a] ?? 0) - (this.model.rank[b] ?? 0));
+    this.#matching = new Set(matches);
     if (this.only === 'matches') this.setRowFilter(text ? 'matches' : '');
     this.notify('matches');
   }
@@ -221,13 +265,13 @@ export class TraceView {
   showSubtree(span) {
     this.subtree = span;
     if (span >= 0) this.expanded[span] = 1;
-    this.notify('rows');
+    this.notify('rows', 'scope');
   }
 
   /** @param {number} service Its code */
   toggleService(service) {
     this.hidden[service] = this.hidden[service] ? 0 : 1;
-    this.notify('rows');
+    this.notify('rows', 'scope');
   }
 
   /** Switches to a newer model of the same trace, keeping the expanded rows and the selection. @param {TraceModel} model */
@@ -264,6 +308,7 @@ export class TraceView {
     if (wasInitialZoom || wasUnzoomed) this.to = wasInitialZoom ? model.initialEnd : model.length;
     this.applyAnalysis(this.#analysis);
     this.matches = this.matches.map(newIndexOf).filter((span) => span >= 0);
+    this.#matching = new Set(this.matches);
     this.notify('model', 'rows', 'zoom');
     this.setRowFilter(this.only);
   }

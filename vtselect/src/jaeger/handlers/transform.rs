@@ -6,35 +6,30 @@ use crate::jaeger::JaegerApi;
 use crate::jaeger::adjust::remove_cycles;
 use crate::jaeger::envelope::{ENVELOPE_START, INDENT, JaegerApiError, write_envelope_end};
 use crate::jaeger::render::JaegerTraceWriter;
+use crate::uploaded_file::{FileContents, read_upload};
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use common_model::ids::TraceId;
-use common_model::otlp::IgnoredFields;
 use common_model::span::Span;
-use common_plan::contract::{QueryContext, QueryError};
-use common_trace_file::{RecordError, TraceFileLimits, TraceFileReader, TraceRecord, with_memory_budget};
+use common_plan::contract::QueryError;
 use std::collections::HashMap;
 use std::sync::Arc;
-use vtselect_runner::http::{JSON_CONTENT_TYPE, ResponseWriter, mark_partial, read_body};
+use vtselect_runner::http::{JSON_CONTENT_TYPE, ResponseWriter, mark_partial};
 use vtselect_runner::query::ResultKind;
 use vtselect_runner::span_size::spans_bytes;
-
-/// Maximum body size, before and after decompression. Users upload trace files to this endpoint through the UI.
-const MAX_BODY_BYTES: usize = 32 << 20;
 
 pub(crate) async fn transform(
     State(api): State<Arc<JaegerApi>>,
     call: JaegerApiCall,
     request: Request<Body>,
 ) -> Result<Response, JaegerApiError> {
-    let body = read_body(request.into_body(), MAX_BODY_BYTES, "body").await?;
+    let body = read_upload(request.into_body()).await?;
     // No stored data is read, but a session is still needed: many concurrent uploads could exceed the query memory
     // limit.
     let session = call.begin_session(&api, ResultKind::Traces).await?;
-    let context = session.context().clone();
-    let file = tokio::task::spawn_blocking(move || read_within_budget(&body, &context)).await;
-    let file = file.map_err(|e| JaegerApiError::internal(e.to_string()))??;
+    let file = FileContents::parse(body, &session).await;
+    let file = file.map_err(|error| -> JaegerApiError { error.into_format() })?;
     let is_partial = file.problem.is_some();
     let pretty = call.pretty();
     let body = session
@@ -43,71 +38,6 @@ pub(crate) async fn transform(
         .await?;
     session.mark_completed();
     Ok(mark_partial(body.into_response(JSON_CONTENT_TYPE), is_partial))
-}
-
-/// The spans of a file, and descriptions of what was left out.
-struct FileContents {
-    spans: Vec<Span>,
-    /// The first part that cannot be read.
-    problem: Option<String>,
-    /// Fields and records that have no place in a span.
-    warning: Option<String>,
-}
-
-fn read_within_budget(body: &[u8], context: &QueryContext) -> Result<FileContents, JaegerApiError> {
-    // Afterwards, the buffers of the parser are gone, and the response accounts for the spans.
-    let memory = context.scoped();
-    let reserve = move |bytes| memory.check().and_then(|()| memory.reserve(bytes, "converting a file"));
-    with_memory_budget(reserve, || read_file(body))?
-}
-
-fn read_file(body: &[u8]) -> Result<FileContents, JaegerApiError> {
-    let limits = TraceFileLimits {
-        max_record_bytes: MAX_BODY_BYTES,
-        max_file_bytes: MAX_BODY_BYTES as u64,
-    };
-    let reader = TraceFileReader::new(body, limits).map_err(|error| JaegerApiError::bad_request(error.to_string()))?;
-    let mut spans = Vec::new();
-    let mut first_problem = None;
-    let mut first_warning = None;
-    let mut ignored = IgnoredFields::default();
-    for record in reader {
-        match record {
-            Ok(TraceRecord { location, parsed }) => {
-                if parsed.unreadable > 0 {
-                    first_problem.get_or_insert_with(|| format!("{location}: {}", parsed.warnings));
-                } else if !parsed.warnings.is_empty() {
-                    first_warning.get_or_insert_with(|| format!("{location}: {}", parsed.warnings));
-                }
-                ignored.merge(parsed.ignored);
-                spans.extend(parsed.spans);
-            }
-            Err(error) if matches!(error.cause, RecordError::FileTooLarge | RecordError::TooLarge(_)) => {
-                let limit = MAX_BODY_BYTES >> 20;
-                let message = format!(
-                    "{}: the file is larger than {limit} MiB after decompression",
-                    error.location
-                );
-                return Err(JaegerApiError::bad_request(message));
-            }
-            Err(error) => {
-                first_problem.get_or_insert_with(|| error.to_string());
-            }
-        }
-    }
-    match first_problem {
-        Some(problem) if spans.is_empty() => Err(JaegerApiError::bad_request(problem)),
-        problem => {
-            let ignored = (!ignored.is_empty()).then(|| ignored.to_string());
-            let parts: Vec<String> = [first_warning, ignored].into_iter().flatten().collect();
-            let warning = (!parts.is_empty()).then(|| parts.join("; "));
-            Ok(FileContents {
-                spans,
-                problem,
-                warning,
-            })
-        }
-    }
 }
 
 fn write_traces(out: &mut ResponseWriter, file: FileContents, pretty: bool) -> Result<(), QueryError> {

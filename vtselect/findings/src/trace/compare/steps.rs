@@ -40,6 +40,10 @@ pub struct StepStats {
     /// The longest call
     pub example: Option<(TraceId, SpanId)>,
     longest: i64,
+    /// Number of failed calls
+    pub failed: u64,
+    /// The first failed call
+    pub failed_example: Option<(TraceId, SpanId)>,
 }
 
 impl ComparisonStep {
@@ -57,6 +61,11 @@ impl StepStats {
         self.calls += 1;
         self.time = self.time.saturating_add(time);
         self.self_time = self.self_time.saturating_add(self_time);
+    }
+
+    fn add_failure(&mut self, span: (TraceId, SpanId)) {
+        self.failed += 1;
+        self.failed_example.get_or_insert(span);
     }
 }
 
@@ -109,6 +118,9 @@ impl<'a> StepTreeBuilder<'a> {
             step_by_span[index] = self.find_or_add_step(key);
             let side = self.stats_mut(step_by_span[index], trace_number)?;
             side.add(example, span.duration, trace.self_times[index]);
+            if span.is_failed() {
+                side.add_failure(example);
+            }
         }
         Ok(())
     }
@@ -189,6 +201,8 @@ fn median(sides: &[StepStats], trace_count: usize) -> StepStats {
         calls: upper_median(all().map(|side| side.calls), Ord::cmp).unwrap_or_default(),
         time,
         self_time: upper_median(all().map(|side| side.self_time), Ord::cmp).unwrap_or_default(),
+        failed: upper_median(all().map(|side| side.failed), Ord::cmp).unwrap_or_default(),
+        failed_example: sides.iter().find_map(|side| side.failed_example),
         ..sides.iter().find(|side| side.time == time).copied().unwrap_or_default()
     }
 }
