@@ -14,10 +14,17 @@ const LOOKUP_TIMEOUT = '5s';
 /** A pasted log line may have many keys, and each takes two requests. */
 const MAX_KEYS = 10;
 
-/** The terms for a typed text, with typos in LogsQL corrected. @param {string} text */
-export async function lookUpTyped(text) {
+/**
+ * The terms for a typed text, with typos in LogsQL corrected.
+ * @param {string} text
+ * @param {(filter: string) => Promise<boolean>} [hasMatch] Tests a filter on the spans that will be searched
+ */
+export async function lookUpTyped(text, hasMatch = hasStoredMatch) {
   const keys = possibleKeys(text).slice(0, MAX_KEYS);
-  const [stored, aliased] = await Promise.all([Promise.all(keys.map(storedAttribute)), Promise.all(keys.map(aliasOf))]);
+  const [stored, aliased] = await Promise.all([
+    Promise.all(keys.map((key) => existingAttribute(key, hasMatch))),
+    Promise.all(keys.map(aliasOf)),
+  ]);
   const knownFields = stored.flat();
   const aliases = new Map(aliased.flat());
   const terms = readTyped(text, knownFields, aliases);
@@ -25,16 +32,18 @@ export async function lookUpTyped(text) {
   return Promise.all(terms.map(async (term) => parseTerm(await correctQuery(term.text))));
 }
 
-/**
- * The fields of the key, if any stored span has one of them. After a failure the key counts as unknown, and then matches as text too.
- * @param {string} key
- */
-async function storedAttribute(key) {
+/** The fields of the key, if any span has one of them. @param {string} key @param {(filter: string) => Promise<boolean>} hasMatch */
+async function existingAttribute(key, hasMatch) {
   const fields = attributeFields(key);
   const exists = anyOfTerm(fields.map((field) => ({ field, comparison: 'exists', value: '', not: false })));
+  return (await hasMatch(exists.text)) ? fields : [];
+}
+
+/** False after a failure: the key then counts as unknown, and matches as text too. @param {string} filter */
+async function hasStoredMatch(filter) {
   const options = { auxiliary: true, allEnvironments: true };
-  const found = await queryRows(`${exists.text} | limit 1 | fields _time`, { timeout: LOOKUP_TIMEOUT }, options).catch(() => null);
-  return found?.rows.length ? fields : [];
+  const found = await queryRows(`${filter} | limit 1 | fields _time`, { timeout: LOOKUP_TIMEOUT }, options).catch(() => null);
+  return Boolean(found?.rows.length);
 }
 
 /** The field that other tools call by this key, such as `name` for `operationName`. @param {string} key @returns {Promise<[string, string][]>} */
