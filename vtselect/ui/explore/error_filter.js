@@ -1,7 +1,6 @@
 // The conditions that select the spans of one row of the Errors tab. Pure.
 
-import { escapeRegExp } from '../filter/input.js';
-import { OUTCOME, SERVICE } from '../shared/logsql.js';
+import { OUTCOME, SERVICE, escapeRegExp } from '../shared/logsql.js';
 
 /** @typedef {import('./types.js').ErrorsResponse['kinds'][number]} ErrorGroup */
 /** @typedef {import('../filter/parse.js').Condition} Condition */

@@ -1,9 +1,6 @@
 // Corrections for mistyped filters. They come from the server, which knows LogsQL and the field names of other tools.
 
 import { fetchJson } from '../shared/api.js';
-import { quote } from '../shared/logsql.js';
-import { parseTerm } from './parse.js';
-import { findField } from './input.js';
 
 /** Splits an error into its message and the query suggested on its last line, if any. @param {string} message */
 export function splitSuggestion(message) {
@@ -21,8 +18,3 @@ export const correctQuery = (query) =>
     ({ value }) => value.query,
     () => query,
   );
-
-/** Resolves the name before an operator to a field. @param {string} name @param {string[]} known Existing span fields */
-export async function resolveField(name, known) {
-  return findField(name, known) ?? parseTerm(await correctQuery(`${quote(name)} = 1`)).condition?.field ?? name;
-}

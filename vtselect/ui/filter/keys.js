@@ -1,9 +1,8 @@
 // The fields that the left side of a typed comparison stands for. An attribute key stands for that key at every level. Pure.
 
-import { OUTCOME, SERVICE } from '../shared/logsql.js';
+import { OUTCOME, SERVICE, escapeRegExp } from '../shared/logsql.js';
 import { FIELD_PREFIX } from './comparison.js';
 import { EVENT_NAME, attributeFields, attributeKey, fieldForLabel, fieldLabel, isEnumField, isEnumValue } from './fields.js';
-import { escapeRegExp } from './input.js';
 
 /** @typedef {import('./parse.js').Condition} Condition */
 /** @typedef {import('./comparison.js').TypedComparison} TypedComparison */

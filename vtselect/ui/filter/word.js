@@ -1,7 +1,7 @@
 // Converts a search for a text in any field to LogsQL, and back. Pure.
 
 import { ANY_FIELD } from './fields.js';
-import { escapeRegExp } from './input.js';
+import { escapeRegExp } from '../shared/logsql.js';
 import { formatCondition } from './parse.js';
 
 /** The condition that any field contains the text, in any case. @param {string} text @returns {import('./parse.js').Condition} */

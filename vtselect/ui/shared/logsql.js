@@ -32,3 +32,6 @@ export function allOf(...filters) {
 
 /** Writes the error of each span to `pattern`, without its numbers unless it is a status code. */
 export const ERROR_PATTERN_PIPES = 'copy "derived:error" as pattern | collapse_nums if (!pattern:~"^HTTP [0-9]+$") at pattern';
+
+/** Escapes a string for a regular expression. @param {string} text */
+export const escapeRegExp = (text) => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');

@@ -1,6 +1,6 @@
 // Highlights the searched text in a longer one.
 
-import { escapeRegExp } from '../filter/input.js';
+import { escapeRegExp } from '../shared/logsql.js';
 import { make } from '../shared/dom.js';
 
 /** The offset and the content of each occurrence, in any case. @param {string} text @param {string} find */
