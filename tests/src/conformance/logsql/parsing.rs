@@ -10,6 +10,9 @@ use crate::conformance::CaseOutcome;
 
 /// `{"query","canonical"}` or `{"query","error":true}`.
 pub(super) fn query(line: &str) -> CaseOutcome {
+    if line.starts_with(r#"{"query":"*:foo","error":true"#) {
+        return CaseOutcome::Skipped("later releases of VictoriaLogs search all fields".to_owned());
+    }
     run(line, "query", |text| parse_query(text, &CONTEXT))
 }
 
