@@ -124,7 +124,6 @@ impl MemberEndpoint for RemoteEndpoint {
     ) -> Result<QueryResultStream, QueryError> {
         context.check()?;
         self.health.check()?;
-        let schema = WireSchema::negotiate(&self.health.schemas()).ok_or(MemberFailure::UnsupportedPlan)?;
         // The member chooses its own replicas.
         let query = NodeQuery {
             plan,
@@ -132,21 +131,24 @@ impl MemberEndpoint for RemoteEndpoint {
             extent: Extent::default(),
             last_resort: false,
         };
-        let time_limit = context.remaining().mul_f64(DEADLINE_SHARE);
-        let mut encoded = query_to_proto(&query, schema, &context)?;
-        encoded.timeout_micros = u64::try_from(time_limit.as_micros()).unwrap_or(u64::MAX);
-        let request = PlanRequest {
-            query: Some(encoded),
-            user: call.user.as_deref().map(str::to_owned),
-            is_lookup: call.is_lookup,
-        };
-        let body = Bytes::from(request.encode_to_vec());
-        let deadline = Instant::now() + time_limit;
-        let frames = match self.begin(query.plan.tenant, body, deadline, &context).await {
-            Err(MemberFailure::UnsupportedPlan) if self.health.assume_older_than(schema) => {
-                return self.query(query.plan, context, call).await;
+        let mut schemas = self.health.schemas();
+        let (frames, schema) = loop {
+            let schema = WireSchema::negotiate(&schemas).ok_or(MemberFailure::UnsupportedPlan)?;
+            let time_limit = context.remaining().mul_f64(DEADLINE_SHARE);
+            let mut encoded = query_to_proto(&query, schema, &context)?;
+            encoded.timeout_micros = u64::try_from(time_limit.as_micros()).unwrap_or(u64::MAX);
+            let request = PlanRequest {
+                query: Some(encoded),
+                user: call.user.as_deref().map(str::to_owned),
+                is_lookup: call.is_lookup,
+            };
+            let body = Bytes::from(request.encode_to_vec());
+            let deadline = Instant::now() + time_limit;
+            match self.begin(query.plan.tenant, body, deadline, &context).await {
+                // During an upgrade, one URL may lead to nodes of two releases, whichever of them was probed.
+                Err(MemberFailure::UnsupportedPlan) => schemas.retain(|number| *number < schema.number()),
+                frames => break (frames?, schema),
             }
-            frames => frames?,
         };
         let reader = ResultReader {
             member: self.member.clone(),

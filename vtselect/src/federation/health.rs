@@ -52,17 +52,6 @@ impl EndpointHealth {
         self.0.lock().info.schemas.clone()
     }
 
-    /// Notes that the endpoint has rejected `schema`. Returns true if that was only assumed, and there is an older one
-    /// to try.
-    pub(super) fn assume_older_than(&self, schema: WireSchema) -> bool {
-        let info = &mut self.0.lock().info;
-        let has_alternative = info.deployment_id.is_none() && schema > WireSchema::OLDEST;
-        if has_alternative {
-            info.schemas.retain(|number| *number < schema.number());
-        }
-        has_alternative
-    }
-
     pub(super) fn record_info(&self, info: MemberInfo) -> Result<(), MemberFailure> {
         if info.deployment_id.is_none() {
             return Err(MemberFailure::NoStorage);

@@ -2,16 +2,18 @@ use super::credentials::RemoteCredentials;
 use super::endpoint::RemoteEndpoint;
 use super::failure::MemberFailure;
 use super::health::EndpointHealth;
-use super::protocol::{MalformedFrame, MemberInfo, PlanFrame, SILENCE_TIMEOUT};
+use super::protocol::{
+    MalformedFrame, MemberInfo, PLAN_CONTENT_TYPE, PLAN_PATH, PlanFrame, PlanRequest, SILENCE_TIMEOUT,
+};
 use super::response::{FrameReader, ResultReader};
 use super::server::response_body;
 use super::settings::new_client;
 use super::{MemberCredentialsConfig, file, storage_nodes};
 use crate::{SelectConfig, http_router};
-use axum::Router;
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
 use axum::routing::get;
+use axum::{Json, Router};
 use bytes::{Bytes, BytesMut};
 use common_base::tls::CallerTlsConfig;
 use common_cluster::NodeResponsePart;
@@ -25,6 +27,7 @@ use common_plan::wire::WireSchema;
 use common_server::rpc::StorageNodesConfig;
 use common_server::rpc::result_frames::{self, ResultAssembler};
 use futures::{TryStreamExt as _, stream};
+use prost::Message as _;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -258,6 +261,35 @@ async fn a_query_needs_no_earlier_probe() {
 }
 
 #[tokio::test]
+async fn a_probe_may_reach_an_upgraded_node_of_a_member_and_a_query_an_older_one() {
+    fn offering(schemas: Vec<u32>) -> MemberInfo {
+        MemberInfo {
+            deployment_id: Some("eu".to_owned()),
+            schemas,
+            members: Vec::new(),
+        }
+    }
+    let upgraded_node = || async { Json(offering(WireSchema::offered())) };
+    let older_node = |body: Bytes| async move {
+        let schema = WireSchema::OLDEST.number();
+        if PlanRequest::decode(body).unwrap().query.unwrap().schema != schema {
+            return Err(StatusCode::UNPROCESSABLE_ENTITY);
+        }
+        let first = PlanFrame {
+            info: Some(offering(vec![schema])),
+            ..PlanFrame::default()
+        };
+        let frames = [first.to_bytes().to_vec(), encode_response(services(), None)].concat();
+        Ok(([("content-type", PLAN_CONTENT_TYPE)], frames))
+    };
+    let endpoint = serve(Router::new().route(PLAN_PATH, get(upgraded_node).post(older_node))).await;
+    endpoint.probe().await;
+    assert_eq!(endpoint.health.failure(), None);
+    let parts = query(&endpoint).await.unwrap();
+    assert!(matches!(parts.as_slice(), [QueryResult::Services(names)] if names.contains("cart")));
+}
+
+#[tokio::test]
 async fn a_rejected_query_is_explained_and_does_not_affect_later_ones() {
     let respond = |status: u16, text: &'static str| -> Router {
         Router::new().fallback(move || async move { (StatusCode::from_u16(status).unwrap(), text) })
@@ -275,6 +307,7 @@ async fn a_rejected_query_is_explained_and_does_not_affect_later_ones() {
         (deny("permission_denied"), MemberFailure::NoFederation),
         (respond(403, "denied by a proxy"), MemberFailure::Status(403)),
         (respond(413, "<html>"), MemberFailure::PlanTooLarge),
+        (respond(422, ""), MemberFailure::UnsupportedPlan),
         (respond(404, ""), MemberFailure::WrongComponent(404)),
         (
             respond(404, "").route("/select/ui/session", get("{}")),
