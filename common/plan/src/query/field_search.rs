@@ -1,8 +1,9 @@
 //! A condition on all fields of a span, or on a set of them, that does not name their keys.
 
 use super::eval::{any_value, attributes};
+use super::parts::{RestrictedQuery, TraceGrouping};
 use super::text_filter::TextFilter;
-use super::traces::{SpanSelector, SpanSetStage};
+use super::traces::{SpanGroupsQuery, SpanSetStage, SummariesQuery};
 use super::{
     AttrLevel, Column, EVENT_FIELDS, LINK_FIELDS, QueryPlan, QueryShape, SPAN_FIELDS, SpanFilter, attribute_text,
 };
@@ -87,9 +88,15 @@ impl QueryPlan {
             QueryShape::Differences(query)
             | QueryShape::DifferencesOverTime(query, _)
             | QueryShape::DifferencesOf(query, _) => query.selection.searches_fields(),
-            QueryShape::Summaries(query) => query.stages.iter().any(
-                |stage| matches!(stage, SpanSetStage::Select(SpanSelector::Spans(filter)) if filter.searches_fields()),
-            ),
+            QueryShape::Summaries(SummariesQuery { stages, .. })
+            | QueryShape::SpanGroups(SpanGroupsQuery { stages, .. })
+            | QueryShape::Restricted(RestrictedQuery {
+                grouping: TraceGrouping::Spans(SpanGroupsQuery { stages, .. }),
+                ..
+            }) => {
+                let mut conditions = stages.iter().flat_map(SpanSetStage::span_filters);
+                conditions.any(SpanFilter::searches_fields)
+            }
             _ => false,
         };
         has_search || self.filter.searches_fields()

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::query::graph::{ConnectionType, ServiceGraphQuery, stored_database_name};
+use crate::query::traces::{SpanGroupsQuery, SpanSelector, SpanSetStage};
 use common_testing::golden;
 
 fn plan(filter: SpanFilter, shape: QueryShape) -> QueryPlan {
@@ -29,6 +30,16 @@ fn searches_in_several_fields_require_schema_v6() {
     golden::assert_bytes_match("plans-v6.txt", "field search", &encode_stored_plan(&in_filter).unwrap());
     assert_eq!(decode_plan(&bytes, WireSchema::V6).unwrap(), in_filter);
 
+    let sides = (
+        SpanSelector::Spans(SpanFilter::All),
+        SpanSelector::Spans(search.clone()),
+    );
+    let groups = SpanGroupsQuery {
+        stages: vec![SpanSetStage::Select(SpanSelector::Both(sides.into()))],
+        by: Vec::new(),
+        functions: Vec::new(),
+        per_field: Vec::new(),
+    };
     let count = AggregateQuery {
         by: Vec::new(),
         functions: vec![AggregateFunction {
@@ -37,7 +48,12 @@ fn searches_in_several_fields_require_schema_v6() {
             condition: Some(!search),
         }],
     };
-    for plan in [in_filter, plan(SpanFilter::All, QueryShape::Aggregate(count))] {
+    let in_shape = |shape| plan(SpanFilter::All, shape);
+    for plan in [
+        in_filter,
+        in_shape(QueryShape::Aggregate(count)),
+        in_shape(QueryShape::SpanGroups(groups)),
+    ] {
         let refused = encode_plan(&plan, WireSchema::V5);
         assert!(matches!(refused, Err(WireError::Unsupported(_))), "{refused:?}");
     }
