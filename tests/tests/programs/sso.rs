@@ -232,6 +232,34 @@ async fn a_service_account_sends_over_grpc_and_reads_over_http() {
 }
 
 #[test]
+fn a_dry_run_lists_no_values_from_a_tenant_in_which_the_user_may_only_erase() {
+    let provider = MockProvider::start();
+    let member = Server::new();
+    let spans = tests::sample::trace("0af7651916cd43dd8448eb211c80319c", "payroll", 1);
+    member.with_headers(&[("AccountID", "2")]).send_otlp_json(&spans);
+    // Queries of 2:0 read the stored tenant 1:0, so an erasure in 1:0 searches the member's 2:0.
+    let members = format!(
+        "[[member]]\nname = 'local'\ntenants = {{ '2:0' = '1:0' }}\n[[member]]\nname = 'eu'\nurls = ['{}']",
+        member.url("")
+    );
+    let members_flag = path_flag("federation.config", &provider.write("federation.toml", &members));
+    for (permissions, is_listed) in [("['erase']", false), ("['erase', 'select']", true)] {
+        let settings = format!(
+            "audiences = ['vt']\njwks_url = '{}/keys'\n\
+             [[grant]]\nprovider = 'p'\nclaim = 'sub'\nvalue = 'ann'\npermissions = {permissions}\ntenants = ['1:0', '2:0']",
+            provider.url
+        );
+        let options = ServerOptions::default().flag(provider.auth_config_flag(&settings));
+        let server = options.flag(members_flag.clone()).start();
+        let ann = format!("Bearer {}", provider.token("ann", None));
+        let client = server.with_headers(&[("authorization", &ann), ("AccountID", "1")]);
+        let form = b"what=traces&query=*:payr*";
+        let (status, dry_run) = client.post("/select/erase/count", "application/x-www-form-urlencoded", form);
+        assert_eq!((status, dry_run.contains("payroll")), (200, is_listed), "{dry_run}");
+    }
+}
+
+#[test]
 fn aws_alb_tokens_are_padded_and_each_key_has_its_own_url() {
     let provider = MockProvider::start();
     let key = STANDARD.encode(provider.key.subject_public_key_info());

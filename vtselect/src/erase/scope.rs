@@ -22,6 +22,8 @@ use vtselect_runner::query::federation::{
 pub(super) struct ErasureScope {
     members: Vec<ScopeMember>,
     archive: Option<SearchedDeployment>,
+    /// The tenants of the queries that read these members.
+    requested_tenants: Vec<TenantId>,
 }
 
 /// One tenant of one member.
@@ -45,7 +47,11 @@ impl EraseApi {
             deployment.url = Some(archive.url().to_owned());
             deployment
         });
-        let scope = ErasureScope { members, archive };
+        let scope = ErasureScope {
+            members,
+            archive,
+            requested_tenants: requested_tenants(federation, caller.tenant),
+        };
         if scope.has_others() {
             let session = self.begin_session(caller).await?;
             let mut probes = Vec::new();
@@ -93,6 +99,12 @@ impl ErasureScope {
     pub(super) fn has_own_storage(&self) -> bool {
         self.deployments()
             .any(|deployment| deployment.role == DeploymentRole::Own)
+    }
+
+    /// True if the caller may see the values in all deployments. The permission to erase only lets it count them.
+    pub(super) fn may_select(&self, caller: &ErasureCaller) -> bool {
+        let mut tenants = self.requested_tenants.iter().chain([&caller.tenant]);
+        tenants.all(|tenant| caller.may(Permission::Select, *tenant))
     }
 
     /// Returns a caller whose queries read all deployments.

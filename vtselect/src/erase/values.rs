@@ -12,7 +12,6 @@ use common_model::erasure::{AttributeOwner, ErasureList, ErasureTarget};
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::{Column, RankedTrace};
 use common_plan::schedule::maybe_yield;
-use common_server::access::Permission;
 use common_server::api::matched_values::MatchedValues;
 
 /// The rarest values matter most here, so the list is as long as a person can still review.
@@ -42,7 +41,7 @@ impl EraseApi {
         let has_values = !conditions.is_empty() && !candidates.is_empty();
         let mut values = ValueTally::new(conditions);
         let mut left_out = Vec::new();
-        if has_values && caller.may(Permission::Select, caller.tenant) {
+        if has_values && scope.may_select(caller) {
             let tally = self.tally_traces(&scope.widen(caller), candidates, values).await?;
             values = tally.values;
             let traces = candidates.traces().len();
