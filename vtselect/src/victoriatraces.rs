@@ -1,6 +1,6 @@
 //! The parameters that VictoriaTraces has on all its select routes, and its route for the version.
 
-use crate::{logsql, prometheus};
+use crate::{logsql, prometheus, tempo};
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::middleware::Next;
@@ -21,6 +21,8 @@ const PATHS_WITHOUT_SPANS: [&str; 5] = [
     "/.well-known",
 ];
 const BUILD_INFO_PATH: &str = "/select/buildinfo";
+/// These change nothing, also with `POST`.
+const READ_ONLY_PATHS: [&str; 2] = [tempo::BASE_PATH, "/select/ui/find"];
 
 pub(crate) fn router() -> Router {
     let build_info = json!({"status": "success", "data": {"version": env!("CARGO_PKG_VERSION")}});
@@ -62,5 +64,25 @@ fn requested_timeout(request: &Request) -> Option<Duration> {
         Ok(seconds) => Duration::try_from_secs_f64(seconds).ok()?,
         Err(_) => text.parse::<Period>().ok()?.as_duration(),
     };
-    (request.method().is_safe() && !timeout.is_zero()).then_some(timeout)
+    let path = request.uri().path();
+    let only_reads = request.method().is_safe() || READ_ONLY_PATHS.iter().any(|prefix| path.starts_with(prefix));
+    (only_reads && !timeout.is_zero()).then_some(timeout)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::body::Body;
+
+    #[test]
+    fn a_timeout_applies_to_a_posted_search_but_not_to_a_change() {
+        let timeout_of = |path: &str| {
+            let request = Request::post(format!("{path}?timeout=2s")).body(Body::empty());
+            requested_timeout(&request.unwrap())
+        };
+        for path in ["/select/tempo/api/search", "/select/ui/find"] {
+            assert_eq!(timeout_of(path), Some(Duration::from_secs(2)), "{path}");
+        }
+        assert_eq!(timeout_of("/select/archive"), None);
+    }
 }
