@@ -61,7 +61,11 @@ async function countSpans(filter) {
 
 /** @param {string} path */
 async function dialogAt(path) {
-  const page = await browser.page(`${server.url}/ui/${path}`, { mayFail: true });
+  return openDialog(await browser.page(`${server.url}/ui/${path}`, { mayFail: true }));
+}
+
+/** @param {import('playwright-core').Page} page */
+async function openDialog(page) {
   await page.getByRole('button', { name: 'Erase…' }).click();
   const dialog = page.getByRole('dialog', { name: /^Erase/ });
   const press = (/** @type {string} */ name) => dialog.getByRole('button', { name, exact: true }).click();
@@ -185,6 +189,42 @@ test('a widened erasure covers all times, levels, span types and environments, a
   await press('Erase');
   await dialog.getByText('Erased 3 traces with 6 spans').waitFor();
   assert.equal(await countSpans(`trace_id:in(${id(20)},${id(21)},${id(22)})`), 0);
+});
+
+test('a typed key is erased at all times and levels, although the range shows it only on spans', async () => {
+  const mail = { 'user.email': 'kim@example.com' };
+  const recent = Array.from({ length: 640 }, (_, index) => trace(1000 + index, 'none').map((span) => ({ ...span, attributes: mail })));
+  const inResource = [30, 31, 32].map((number) => trace(number, 'none', 30).map((span) => ({ ...span, resource: mail })));
+  const events = [{ name: 'sent', attributes: mail }];
+  const inEvent = [33, 34].map((number) => trace(number, 'none', 30).map((span) => ({ ...span, events: span.kind === 3 ? events : [] })));
+  const other = trace(35, 'none').map((span) => ({ ...span, attributes: { 'user.email': 'hakim@example.com' } }));
+  await send(server.url, [...recent, ...inResource, ...inEvent, other].flat());
+  const page = await browser.page(`${server.url}/ui/?range=1h`, { mayFail: true });
+  await page.getByRole('combobox', { name: /^Filter/ }).fill('user.email = kim@example.com');
+  await page.keyboard.press('Enter');
+  await page.waitForURL((url) => url.searchParams.has('q'));
+  const { dialog, press } = await openDialog(page);
+  await press('Count');
+  await dialog.getByText('Erase 640 traces with').waitFor();
+  await press('Back');
+  for (const label of ['At all times', 'Among all spans']) await dialog.getByLabel(label).check();
+  await press('Count');
+  await dialog.getByText('Erase 645 traces with').waitFor();
+  await dialog.getByLabel('type the number').fill('645');
+  await press('Erase');
+  await dialog.getByText('Erased 645 traces with').waitFor();
+  assert.deepEqual([await countSpans('*:="kim@example.com"'), await countSpans(`trace_id:=${id(35)}`)], [0, 2]);
+});
+
+test('a span that starts at the end of a selected area is not listed, and so not counted', async () => {
+  const end = Date.now() - 60_000;
+  const startingAt = (/** @type {number} */ number, /** @type {number} */ start) =>
+    trace(number, 'liv').map((span) => ({ ...span, start }));
+  await send(server.url, [...startingAt(40, end - 1), ...startingAt(41, end)]);
+  const select = `${new Date(end - 60_000).toISOString()}..${new Date(end).toISOString()}`;
+  const { dialog, press } = await dialogAt(`?${new URLSearchParams({ q: '"span_attr:customer":=liv', select })}`);
+  await press('Count');
+  await dialog.getByText('Erase 1 trace with').waitFor();
 });
 
 test('the commands for a federation member appear once the local erasure is confirmed', async (context) => {

@@ -160,7 +160,7 @@ test('LogsQL is quoted where necessary', () => {
 });
 
 test('an added filter applies to both sides of an or', () => {
-  for (const either of ['a:=1 or b:=2', '(a:=1)or(b:=2)', 'a:="1"or"2"', 'a:=1 OR !b:=2', 'a:=1\nor b:=2'])
+  for (const either of ['a:=1 or b:=2', '(a:=1)or(b:=2)', 'a:="1"or"2"', 'a:=1 OR !b:=2', 'a:=1\nor b:=2', 'a:=1 or*:2'])
     assert.equal(allOf(either, 'status_code:=2'), `(${either}) status_code:=2`);
   assert.equal(allOf('name:=for-orders', 'c:=3'), 'name:=for-orders c:=3');
 });

@@ -21,7 +21,7 @@ export const FAILURE_WORDS = /^(errors?|failed|failures?)$/i;
 export const fieldMissing = (field) => `!${quote(field)}:*`;
 
 /** Detects `or`. It also matches inside strings, but extra parentheses are harmless. */
-const OR_PATTERN = /[\s)\]}"'`]or[\s([{"'`!-]/i;
+const OR_PATTERN = /[\s)\]}"'`]or[\s([{"'`!*-]/i;
 
 /** Combines filters with AND, ignoring empty ones. @param {(string | false | null | undefined)[]} filters */
 export function allOf(...filters) {
