@@ -82,7 +82,11 @@ function atEveryLevel(key, filter, ...others) {
 test('typed comparisons become the intended LogsQL', () => {
   for (const [typed = '', query] of [
     ['service = shop', '"resource_attr:service.name":=shop'],
-    ['env=test', atEveryLevel('env', '=test')],
+    ['service.name=shop', '"resource_attr:service.name":=shop'],
+    ['deployment.environment.name=test', '"resource_attr:deployment.environment.name":=test'],
+    ['deployment.environment != test', '!"resource_attr:deployment.environment":=test'],
+    ['env = test', atEveryLevel('env', '=test')],
+    ['env=test', atEveryLevel('env', '=test', '*:"env=test"')],
     ['user!=a', `!${atEveryLevel('user', '=a')}`],
     ['user = ""', `!${atEveryLevel('user', '*')}`],
     ['user:=a', atEveryLevel('user', '=a')],
@@ -102,19 +106,24 @@ test('typed comparisons become the intended LogsQL', () => {
     ['error=true span.kind=client and took > 5ms', '"derived:outcome":=failed kind:=client duration:>5ms'],
     ['query = SELECT a WHERE b=1', atEveryLevel('query', '="SELECT a WHERE b=1"')],
     ['query = a=1 b=2', atEveryLevel('query', '="a=1 b=2"')],
-    ['query=/a?b=1&c=2', atEveryLevel('query', '="/a?b=1&c=2"')],
+    ['query=/a?b=1&c=2', atEveryLevel('query', '="/a?b=1&c=2"', '*:"query=/a?b=1&c=2"')],
   ])
     assert.equal(read(typed), query, typed);
 });
 
 test('a comparison may be written as people paste it', () => {
   const values = ['=c-7', ' == c-7', "='c-7'", '="c-7"', '=“c-7”', ' = ‘c-7’', '=c-7 ', '=c-7\n', ': c-7', ': "c-7",', ' === `c-7`'];
-  for (const rest of values) assert.equal(read(`customer.id${rest}`), atEveryLevel('customer.id', '="c-7"'), rest);
+  for (const rest of values) {
+    const typed = `customer.id${rest}`;
+    const phrase = rest.startsWith(' ') ? [] : [`*:${JSON.stringify(typed.trim())}`];
+    assert.equal(read(typed), atEveryLevel('customer.id', '="c-7"', ...phrase), rest);
+    assert.deepEqual(parseFilter(read(typed)).parts.map(describeTerm), ['customer.id = c-7']);
+  }
 });
 
 test('a key means the same at whatever level it was seen', () => {
   for (const field of ['span_attr:user', 'resource_attr:user', 'link:link_attr:user'])
-    assert.equal(read('user=a', [field]), atEveryLevel('user', '=a'), field);
+    assert.equal(read('user = a', [field]), atEveryLevel('user', '=a'), field);
 });
 
 test('a key that no span has yet, and a sentence that begins with a key, match as a condition or as text', () => {
@@ -122,7 +131,6 @@ test('a key that no span has yet, and a sentence that begins with a key, match a
     ['order.id=7', 'order.id', '="7"'],
     ['user=ann has no cart', 'user', '="ann has no cart"'],
     ['db:5432 unreachable', 'db', '"5432 unreachable"'],
-    ['status: pending', 'status', '=pending'],
     ['status=200, got 503', 'status', '="200, got 503"'],
   ]) {
     assert.equal(read(typed), atEveryLevel(key, filter, anyFieldContains(typed)), typed);
@@ -131,7 +139,7 @@ test('a key that no span has yet, and a sentence that begins with a key, match a
 });
 
 test('quoted text is text, and so is anything whose left side is no field', () => {
-  assert.equal(anyFieldContains('a.b "c"'), '*:~"(?i)a\\\\.b \\"c\\""');
+  assert.equal(anyFieldContains('a.b "c"'), '*:~"(?i)a\\\\.b\\\\s+\\"c\\""');
   for (const text of [
     'expected status=200, got 503',
     'List<String> cannot be cast',
@@ -158,6 +166,29 @@ test('quoted text is text, and so is anything whose left side is no field', () =
   for (const quoted of ['"user=a"', "'user=a'", '“user=a”']) assert.equal(read(quoted), anyFieldContains('user=a'), quoted);
 });
 
+test('whitespace in a text matches any whitespace', () => {
+  assert.equal(read('FROM  t\n\tWHERE'), String.raw`*:~"(?i)FROM\\s+t\\s+WHERE"`);
+  assert.deepEqual(parseFilter(read('FROM  t\n\tWHERE')).parts.map(describeTerm), ['text contains FROM t WHERE']);
+  assert.deepEqual(parseFilter(read(String.raw`a\s+b c`)).parts.map(describeTerm), [String.raw`text contains a\s+b c`]);
+});
+
+test('`Type: message` also matches the two fields of an exception', () => {
+  const exception = (/** @type {string} */ type) => `("event:event_attr:exception.type":~"(?i)${type}$" *:~"(?i)pending")`;
+  const asStatus = atEveryLevel('status', '=pending', anyFieldContains('status: pending'));
+  for (const [typed = '', query, label, negatedLabel] of [
+    ['status: pending', `(${asStatus} or ${exception('status')})`, 'field or text matches', 'field or text does not match'],
+    [
+      'Net::Busy: pending',
+      `(${anyFieldContains('Net::Busy: pending')} or ${exception('Net::Busy')})`,
+      'text contains',
+      'text does not contain',
+    ],
+  ]) {
+    assert.equal(read(typed), query);
+    assert.deepEqual(parseFilter(`${query} !${query}`).parts.map(describeTerm), [`${label} ${typed}`, `${negatedLabel} ${typed}`]);
+  }
+});
+
 test('LogsQL is kept as it is', () => {
   for (const query of [
     'kind:in(2, 5)',
@@ -178,7 +209,17 @@ test('a chip shows what was typed', () => {
 });
 
 test('the suggested name of a field reads as that field', () => {
-  for (const field of ['span_attr:name', 'span_attr:a:b', 'span_attr:a b', 'status_message', 'link:link_trace_id', 'genai:model'])
+  for (const field of [
+    'span_attr:name',
+    'span_attr:service.name',
+    'span_attr:service',
+    'resource_attr:deployment.environment',
+    'span_attr:a:b',
+    'span_attr:a b',
+    'status_message',
+    'link:link_trace_id',
+    'genai:model',
+  ])
     assert.ok(read(`${keyOf(field)} = x`, [field]).includes(formatCondition({ field, comparison: '=', value: 'x', not: false })), field);
 });
 

@@ -86,6 +86,10 @@ before(async () => {
   await send(server.url, [
     ...PICKED.map(({ span }) => span),
     ...deadlocks,
+    request({ failure: 'no cart for customer.id=55' }),
+    request({ failure: 'no cart for customer.id=556' }),
+    request({ attributes: { statement: 'SELECT price\n  FROM rates' } }),
+    request({ events: [{ name: 'exception', attributes: { 'exception.type': 'KeyError', 'exception.message': "'GBP'" } }] }),
     ...requests(2, { attributes: { 'customer.id': 123 } }),
     ...requests(5, { attributes: { 'customer.id': 1234 } }),
     ...requests(4, { attributes: { 'customer.id': CUSTOMER_UUID } }),
@@ -132,6 +136,28 @@ test(`stored values are found as they are, and by their key (seed ${SEED})`, asy
       await page.locator('.traces tbody tr').nth(1).waitFor();
     }
   }
+});
+
+test('a text is found across line breaks, in a message although it has a known key, and as an exception', async () => {
+  const page = await visit();
+  for (const typed of ['SELECT price FROM rates', 'customer.id=55', "KeyError: 'GBP'"]) {
+    await addFilter(page, typed);
+    await waitForTraces(page, '1 trace');
+    await removeFilter(page);
+    await page.locator('.traces tbody tr').nth(1).waitFor();
+  }
+});
+
+test('Go to looks a key up once', async () => {
+  const page = await visit('services');
+  let lookups = 0;
+  page.on('request', (request) => void (lookups += Number(/link_attr%3Acustomer\.id/.test(request.postData() ?? ''))));
+  await page.getByRole('button', { name: /^Go to/ }).click();
+  for (const typed of ['customer.id=1', 'customer.id=12']) {
+    await page.getByRole('combobox', { name: 'Go to' }).fill(typed);
+    await page.getByRole('option', { name: `Search spans for ${typed}` }).waitFor();
+  }
+  assert.equal(lookups, 1);
 });
 
 test('Enter searches for the typed value, although another is suggested', async () => {

@@ -86,16 +86,22 @@ test('changed services come first, and a service can be found by name', async ()
 });
 
 test('a service that has stopped comes first as an outage, also in a long range', async () => {
-  const spans = Array.from({ length: 600 }, (_, number) => order(number))
-    .flat()
-    .filter(({ service, start }) => service === 'pricing' || (service === 'shipping' && start < NOW - 15 * 60_000));
+  const orders = Array.from({ length: 600 }, (_, number) => order(number)).flat();
+  // A job that runs for eight minutes in every 25, most recently 13 minutes ago.
+  const isJobRunning = (/** @type {number} */ start) => ((NOW - start) / 60_000 + 12) % 25 < 8;
+  const spans = orders.filter(
+    ({ service, kind, start }) =>
+      service === 'pricing' ||
+      (service === 'shipping' && start < NOW - 15 * 60_000) ||
+      (service === 'payments' && kind === 2 && isJobRunning(start)),
+  );
   const headers = { 'Content-Type': 'application/json', AccountID: '5' };
   assert.ok((await fetch(`${server.url}/v1/traces`, { method: 'POST', headers, body: request(spans) })).ok);
-  for (const range of ['1h', '24h']) {
+  for (const range of ['30m', '1h', '24h']) {
     const page = await visit(`services?tenant=5:0&range=${range}`);
     const rows = page.locator('.measured tbody tr');
     assert.match(await rows.first().innerText(), /^\s*shipping\s+no requests since/);
-    assert.doesNotMatch(await rows.last().innerText(), /no requests/);
+    assert.equal(await rows.filter({ hasText: 'no requests' }).count(), 1);
     await page.close();
   }
 });

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeVerdict, detectChanges } from '../../vtselect/ui/services/changes.js';
-import { findSilence } from '../../vtselect/ui/services/silence.js';
+import { findSilence, isUsualPause } from '../../vtselect/ui/services/silence.js';
 import { setSetting } from '../../vtselect/ui/shared/settings.js';
 
 /** @typedef {import('../../vtselect/ui/services/measures.js').RequestStats} RequestStats */
@@ -71,4 +71,15 @@ test('a silence counts only if it is long, and unusual for the service', () => {
   assert.equal(minuteOfSilence(90, 0, 0, 90, 0, 0, 90, 0, 0), null);
   const stopped = { ...measured('a', { count: 400 }, {}), silentSince: 15n * 60_000_000_000n };
   assert.equal(describe(detectChanges(stopped, [])), 'no requests since 00:15');
+});
+
+test('a pause is usual if pauses of at least half its length recur', () => {
+  /** Steps of five minutes. @param {number[]} counts */
+  const isUsual = (...counts) => isUsualPause(counts, { start: 0, step: 300_000, end: counts.length * 300_000 });
+  const everyQuarter = [90, 0, 0, 90, 0, 0, 90];
+  assert.equal(isUsual(...everyQuarter, 0, 0, 0), true);
+  assert.equal(isUsual(...everyQuarter, 0, 0, 0, 0, 0, 0, 0), false);
+  assert.equal(isUsual(50, 50, 50, 0, 0), false);
+  assert.equal(isUsual(50, 0, 0, 0, 50, 50, 0, 0), false);
+  assert.equal(isUsual(0, 0, 0), false);
 });

@@ -316,6 +316,25 @@ test('a link within the trace is not listed as a linked trace', async () => {
   await page.getByRole('button', { name: '1 linked trace', exact: true }).waitFor();
 });
 
+test('the list of linked traces says if it is incomplete, or could not be loaded', async () => {
+  const span = { id: '00000000000000f1', service: 'shop', name: 'batch', kind: 2, start: Date.now() - 600_000, duration: 10 };
+  const [mainTrace = '', ...others] = Array.from({ length: 103 }, () => randomBytes(16).toString('hex'));
+  await send(server, [{ ...span, trace: mainTrace }]);
+  const page = await browser.page(pathAtRoot(mainTrace), { mayFail: true });
+  const rows = others.map((id) => JSON.stringify({ trace_id: id, span_id: span.id, 'link:link_trace_id:0': mainTrace }));
+  await page.route('**/logsql/query', (route) => {
+    const form = new URLSearchParams(route.request().postData() ?? '');
+    if (!form.get('query')?.startsWith('"link:link_trace_id":=')) return route.fallback();
+    return route.fulfill({ body: rows.slice(0, Number(form.get('limit'))).join('\n') });
+  });
+  await page.reload();
+  await page.getByRole('button', { name: 'at least 101 linked traces' }).click();
+  await page.getByRole('link', { name: 'Search all linking spans' }).waitFor();
+  await page.route('**/logsql/query', (route) => route.abort());
+  await page.reload();
+  await page.getByText('Linked traces could not be loaded').waitFor();
+});
+
 test('a reload restores linked traces and a span selected in one of them', async () => {
   const [mainTrace, second, third] = Array.from({ length: 3 }, () => randomBytes(16).toString('hex'));
   const start = Date.now() - 600_000;

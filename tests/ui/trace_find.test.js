@@ -94,6 +94,9 @@ test('values from all levels are found as they are typed, in a stored trace and 
   await dropFile(page, 'awkward.json', request(dropped));
   await page.getByText('from the file awkward.json').waitFor();
   await findEachLevel(dropped);
+  await details(page)
+    .getByRole('button', { name: /^reason / })
+    .waitFor();
 });
 
 test('without a response, Find claims nothing and the details of another span disappear', async () => {

@@ -60,6 +60,8 @@ export const PLANTED = {
 };
 
 const MINUTE = 60_000;
+/** Enough for every operation to occur within a few minutes. */
+const REQUESTS_PER_MINUTE = 10;
 /** The incident covers the last 35 minutes. */
 const INCIDENT_MS = 35 * MINUTE;
 
@@ -422,7 +424,8 @@ export async function load(server, spans = 200_000, omitted = []) {
 }
 
 /**
- * Continues the corpus with one request per minute. After five minutes without spans, the first anomaly would be that silence.
+ * Continues the corpus every minute. After five minutes without spans, the first anomaly would be that silence, and after ten, Services
+ * would show an outage for each service or operation without requests.
  * @param {string} server
  * @returns {() => Promise<void>} Stops it, and fails if a request was rejected
  */
@@ -432,7 +435,8 @@ export function keepSending(server) {
   let sending = Promise.resolve();
   const timer = setInterval(() => {
     const start = Date.now() - 10_000;
-    sending = sending.then(() => send(server, backgroundRequest(random, start, start)));
+    const spans = Array.from({ length: REQUESTS_PER_MINUTE }, () => backgroundRequest(random, start, start)).flat();
+    sending = sending.then(() => send(server, spans));
   }, MINUTE);
   return () => {
     clearInterval(timer);

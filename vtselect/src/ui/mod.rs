@@ -188,7 +188,7 @@ impl UiApi {
             )
             .route("/session/{provider}", get(session::start_sso_login))
             .route("/session/{provider}/done", get(session::finish_sso_login))
-            .route("/spans", get(spans::spans))
+            .route("/spans", get(spans::spans).post(spans::in_file))
             .route("/status", get(status::status))
             .route("/unusual", get(baseline::trace_anomalies))
             .route("/usual", get(baseline::duration_rank))

@@ -290,3 +290,21 @@ async fn find_has_the_same_result_for_a_stored_trace_and_a_file() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_span_of_a_file_has_the_attributes_of_its_links() {
+    let otlp_span = |trace: u8, span: u8| {
+        let span_id = SpanId([span; 8]).to_string();
+        let attribute = json!({"key": "reason", "value": {"stringValue": format!("{trace} {span}")}});
+        let link = json!({"traceId": id(9).to_string(), "spanId": span_id, "attributes": [attribute]});
+        json!({"traceId": id(trace).to_string(), "spanId": span_id, "startTimeUnixNano": "9", "links": [link]})
+    };
+    let spans = [otlp_span(7, 1), otlp_span(7, 2), otlp_span(8, 2)];
+    let file = json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}).to_string();
+    let path = format!("/select/ui/spans?trace_id={}&span_id=0202020202020202", id(7));
+    let request = Request::post(&path).body(Body::from(file)).unwrap();
+    let (_, body) = send_request(source_with(&[]).await, request).await;
+    let found = body["resourceSpans"][0]["scopeSpans"][0]["spans"].as_array().unwrap();
+    assert_eq!(found.len(), 1, "{body}");
+    assert_eq!(found[0]["links"][0]["attributes"][0]["value"]["stringValue"], "7 2");
+}

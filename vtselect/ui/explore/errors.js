@@ -108,8 +108,8 @@ function row(group, all) {
     ),
     make(
       'td',
-      { class: 'message cut', title: `${exception} ${message}` },
-      exception && make('span', { class: 'second' }, `${exception} `),
+      { class: 'message cut', title: [exception, message].filter(Boolean).join(': ') },
+      exception && make('span', { class: 'second' }, message ? `${exception}: ` : exception),
       message || (!exception && make('span', { class: 'second' }, 'no message')),
       group.varies && make('span', { class: 'second' }, ' (numbers vary)'),
     ),

@@ -7,6 +7,7 @@ import { drawAfterPopups, popupItem, popup } from '../shared/popup.js';
 import { refreshNow } from '../shared/time.js';
 import { FilterField } from './field.js';
 import { joinTerms, parseAnyOf, parseFilter, parseTerm, formatCondition } from './parse.js';
+import { withoutException } from './word.js';
 import { describeTerm, termLabels } from './describe.js';
 
 /** @typedef {import('./parse.js').FilterTerm} FilterTerm */
@@ -99,7 +100,8 @@ function chipLabel(term) {
  */
 function chip(term, actions) {
   const { condition } = term;
-  const [alternatives] = parseAnyOf(term.text);
+  const plain = withoutException(term);
+  const alternatives = plain.condition ?? parseAnyOf(plain.text)[0];
   const negated = condition
     ? formatCondition({ ...condition, not: !condition.not })
     : alternatives && (alternatives.not ? term.text.slice(1) : `!${term.text}`);
@@ -108,7 +110,7 @@ function chip(term, actions) {
     text,
     (close) => [
       negated &&
-        popupItem((condition ?? alternatives)?.not ? 'Include matches' : 'Exclude matches', () => {
+        popupItem(alternatives?.not ? 'Include matches' : 'Exclude matches', () => {
           close();
           actions.replace(parseTerm(negated));
         }),

@@ -2,7 +2,7 @@
 
 import { fieldLabel, formatValue } from './fields.js';
 import { parseInTrace } from './alternatives.js';
-import { wordFromRegExp } from './word.js';
+import { withoutException, wordFromRegExp } from './word.js';
 import { parseTag } from './tags.js';
 
 /** @typedef {import('./parse.js').FilterTerm} FilterTerm */
@@ -28,7 +28,7 @@ export function termLabels(term) {
   const { field, comparison, not, value } = tag.condition;
   if (tag.text) return { name: 'field or text', sign: OPERATOR_LABELS['~'][not ? 1 : 0] ?? '', value: tag.text };
   const keys = tag.keys.length > 2 ? `one of ${tag.keys.length} fields` : tag.keys.join(' or ');
-  const name = term.condition ? fieldLabel(field) : keys;
+  const name = withoutException(term).condition ? fieldLabel(field) : keys;
   if (comparison === 'exists') return { name, sign: not ? 'is missing' : 'exists', value: '' };
   const word = comparison === '~' ? wordFromRegExp(value) : '';
   const operators = OPERATOR_LABELS[/** @type {keyof typeof OPERATOR_LABELS} */ (word ? ':' : comparison)] ?? [

@@ -27,6 +27,14 @@ const JAEGER_TAGS = new Map([
   ['event name', EVENT_NAME],
 ]);
 
+/** These keys mean the resource only, because the pickers write them, and summaries answer a filter on them without reading spans. */
+const RESOURCE_KEYS = new Map([
+  ['service', SERVICE],
+  ...['service.name', 'deployment.environment.name', 'deployment.environment'].map(
+    (key) => /** @type {const} */ ([key, `resource_attr:${key}`]),
+  ),
+]);
+
 /** The HTTP status in current and older conventions. */
 const HTTP_STATUS_FIELDS = ['span_attr:http.response.status_code', 'span_attr:http.status_code'];
 
@@ -37,14 +45,18 @@ const DURATION = /^[\d.]+$|^([\d.]+ ?(ns|us|µs|ms|s|m|h|d) ?)+$/;
 /** True if LogsQL knows the field by this name. @param {string} name */
 export const isSpanField = (name) => SPAN_FIELD.test(name);
 
+/** @param {string} key */
+export const isResourceKey = (key) => RESOURCE_KEYS.has(key);
+
 /** The span field that the UI or Jaeger shows under this name, if any. @param {string} key */
-export const namedField = (key) => (isSpanField(key) ? key : (fieldForLabel(key) ?? JAEGER_TAGS.get(key)));
+export const namedField = (key) => (isSpanField(key) ? key : (RESOURCE_KEYS.get(key) ?? fieldForLabel(key) ?? JAEGER_TAGS.get(key)));
 
 /** The left side that stands for the field. @param {string} field */
 export function keyOf(field) {
   if (field === EVENT_NAME || fieldForLabel(fieldLabel(field)) === field) return fieldLabel(field);
   const key = attributeKey(field);
   if (!key) return field;
+  if (isResourceKey(key) && RESOURCE_KEYS.get(key) !== field) return field;
   const name = isSpanField(key) ? field : key;
   return /^-|[=~<>!:]/.test(name) ? JSON.stringify(name) : name;
 }
@@ -69,8 +81,8 @@ export function resolveComparison(typed, knownFields, alias) {
   const field = namedField(key) ?? alias;
   const onField = field ? spanFieldConditions(field, typed) : [];
   if (onField.length === 0) return { conditions: onAttributes, isKnown: isAttribute };
-  // A name such as `message` may also be an attribute key. `service` is not, because the UI's pickers and links write it.
-  const isAmbiguous = isAttribute && !isSpanField(key) && key !== fieldLabel(SERVICE);
+  // A name such as `message` may also be an attribute key.
+  const isAmbiguous = isAttribute && !isSpanField(key) && !isResourceKey(key);
   return { conditions: isAmbiguous ? [...onField, ...onAttributes] : onField, isKnown: true };
 }
 

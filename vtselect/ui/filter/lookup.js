@@ -15,18 +15,24 @@ const LOOKUP_TIMEOUT = '5s';
 const MAX_KEYS = 10;
 
 /**
- * The terms for a typed text, with typos in LogsQL corrected.
- * @param {string} text
+ * Returns a function that tells what a key stands for, and asks the server once for each key.
  * @param {(filter: string) => Promise<boolean>} [hasMatch] Tests a filter on the spans that will be searched
  */
-export async function lookUpTyped(text, hasMatch = hasStoredMatch) {
-  const keys = possibleKeys(text).slice(0, MAX_KEYS);
-  const [stored, aliased] = await Promise.all([
-    Promise.all(keys.map((key) => existingAttribute(key, hasMatch))),
-    Promise.all(keys.map(aliasOf)),
-  ]);
-  const knownFields = stored.flat();
-  const aliases = new Map(aliased.flat());
+export function keyLookup(hasMatch = hasStoredMatch) {
+  /** @type {Map<string, Promise<[string[], [string, string][]]>>} */
+  const answers = new Map();
+  return (/** @type {string} */ key) => {
+    const answer = answers.get(key) ?? Promise.all([existingAttribute(key, hasMatch), aliasOf(key)]);
+    answers.set(key, answer);
+    return answer;
+  };
+}
+
+/** The terms for a typed text, with typos in LogsQL corrected. @param {string} text @param {ReturnType<typeof keyLookup>} [lookUpKey] */
+export async function lookUpTyped(text, lookUpKey = keyLookup()) {
+  const answers = await Promise.all(possibleKeys(text).slice(0, MAX_KEYS).map(lookUpKey));
+  const knownFields = answers.flatMap(([fields]) => fields);
+  const aliases = new Map(answers.flatMap(([, alias]) => alias));
   const terms = readTyped(text, knownFields, aliases);
   if (!isLogsQl(text.trim(), knownFields, aliases)) return terms;
   return Promise.all(terms.map(async (term) => parseTerm(await correctQuery(term.text))));

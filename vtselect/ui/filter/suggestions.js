@@ -3,12 +3,12 @@
 import { fetchJson } from '../shared/api.js';
 import { make } from '../shared/dom.js';
 import { count } from '../shared/format.js';
-import { OUTCOME, SERVICE } from '../shared/logsql.js';
+import { OUTCOME, SERVICE, textPattern } from '../shared/logsql.js';
 import { rangeParams } from '../shared/time.js';
 import { readComparisons } from './comparison.js';
 import { describeTerm } from './describe.js';
 import { attributeFields, attributeKey, fieldLabel, formatValue, isEnumField, isVisibleField } from './fields.js';
-import { keyOf, resolveComparison } from './keys.js';
+import { isResourceKey, keyOf, resolveComparison } from './keys.js';
 import { anyOfTerm } from './parse.js';
 import { fetchFilterFields, fetchValues, mergeHits } from './suggest.js';
 import { isLogsQl, readTyped } from './typed.js';
@@ -89,17 +89,18 @@ export async function fetchMatchedValues(text, range, signal) {
   const params = { query: anyFieldContains(text), ...rangeParams(range), limit: MAX_MATCHED_VALUES, timeout: SEARCH_TIMEOUT };
   /** @type {{ field: string, value: string, spans: number, excerpt?: string }[]} */
   const values = (await fetchJson('logsql/matches', params, { signal, auxiliary: true })).value.values;
+  const pattern = new RegExp(textPattern(text), 'i');
   // Services and operations are already listed.
   // No field equals an excerpt, and the selected environment matches without containing the text.
   return values
-    .filter(({ value, excerpt }) => excerpt === undefined && value.toLowerCase().includes(text.toLowerCase()))
+    .filter(({ value, excerpt }) => excerpt === undefined && pattern.test(value))
     .filter(({ field }) => isVisibleField(field) && field !== SERVICE && field !== 'name')
     .map(({ field, value, spans }) => ({ ...valueOption(field, value, spans), group: 'Values with this text' }));
 }
 
 /** @param {string} field @param {string} value @param {number} [spans] @returns {SuggestionOption} */
 function valueOption(field, value, spans) {
-  const key = field === SERVICE ? '' : attributeKey(field);
+  const key = isResourceKey(attributeKey(field)) ? '' : attributeKey(field);
   return {
     value: { term: equalsTerm(key ? attributeFields(key) : [field], value, false) },
     text: [make('span', { class: 'second' }, `${key || fieldLabel(field)} = `), formatValue(field, value)],

@@ -1,10 +1,11 @@
 // Recognizes the terms that `readTyped` builds from several alternatives, so that they are shown and edited as they were typed. Pure.
 
 import { OUTCOME } from '../shared/logsql.js';
+import { readComparison } from './comparison.js';
 import { ANY_FIELD, attributeKey } from './fields.js';
 import { keyOf } from './keys.js';
 import { parseAnyOf } from './parse.js';
-import { wordFromRegExp } from './word.js';
+import { withoutException, wordFromRegExp } from './word.js';
 
 /** @typedef {import('./parse.js').Condition} Condition */
 /**
@@ -16,14 +17,23 @@ import { wordFromRegExp } from './word.js';
 
 /** @param {import('./parse.js').FilterTerm} term @returns {Tag | null} */
 export function parseTag(term) {
-  const alternatives = term.condition ? [term.condition] : parseAnyOf(term.text);
+  const plain = withoutException(term);
+  const alternatives = plain.condition ? [plain.condition] : parseAnyOf(plain.text);
   const last = alternatives.at(-1);
   const text = alternatives.length > 1 && last?.field === ANY_FIELD && last.comparison === '~' ? wordFromRegExp(last.value) : '';
+  // `a=1` ends with the phrase `a=1`, which reads the same.
+  const hasPhrase = alternatives.length > 1 && last?.field === ANY_FIELD && last.comparison === ':' && isPhraseOf(last.value, alternatives);
   // `error=true` begins with the derived outcome, followed by the attribute.
   const isErrorFlag = alternatives[0]?.field === OUTCOME && attributeKey(alternatives[1]?.field ?? '') === 'error';
-  const conditions = alternatives.slice(isErrorFlag ? 1 : 0, text ? -1 : undefined);
+  const conditions = alternatives.slice(isErrorFlag ? 1 : 0, text || hasPhrase ? -1 : undefined);
   const [condition] = conditions;
   if (!condition || conditions.some(({ comparison, value }) => comparison !== condition.comparison || value !== condition.value))
     return null;
   return { condition, keys: [...new Set(conditions.map(({ field }) => keyOf(field)))], text };
+}
+
+/** @param {string} phrase @param {Condition[]} conditions */
+function isPhraseOf(phrase, conditions) {
+  const key = readComparison(phrase)?.key;
+  return conditions.some(({ field }) => attributeKey(field) === key);
 }

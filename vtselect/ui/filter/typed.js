@@ -1,13 +1,13 @@
 // The UI's one reader of typed text: comparisons, LogsQL, or a text to search for in all fields. Pure.
 
-import { SERVICE } from '../shared/logsql.js';
 import { FIELD_PREFIX, isWordKey, readComparisons } from './comparison.js';
-import { attributeKey } from './fields.js';
-import { conditionOn, isSpanField, namedField, resolveComparison } from './keys.js';
+import { ANY_FIELD, attributeKey } from './fields.js';
+import { conditionOn, isResourceKey, isSpanField, namedField, resolveComparison } from './keys.js';
 import { anyOfTerm, parseTerm } from './parse.js';
-import { textCondition } from './word.js';
+import { textSearchTerm } from './word.js';
 
 /** @typedef {import('./parse.js').FilterTerm} FilterTerm */
+/** @typedef {import('./comparison.js').TypedComparison & ReturnType<typeof resolveComparison>} ResolvedComparison */
 
 /** The first field of a LogsQL filter, quoted or not. */
 const FIRST_FIELD = new RegExp(String.raw`^(?:[!(-]\s*|not\s+)*(?:"([^"]+)"|((?:${FIELD_PREFIX})?[\w.*]+)):\S`, 'i');
@@ -39,12 +39,21 @@ export function readTyped(text, knownFields, aliases = new Map()) {
   }));
   if (comparisons.length === 0 || !comparisons.every(isCondition)) return [textTerm(typed)];
   const mayBeText = comparisons.some(({ isKnown, resemblesProse }) => !isKnown || resemblesProse);
-  return comparisons.map(({ conditions, text }) =>
-    anyOfTerm(mayBeText && !conditions[0]?.not ? [...conditions, textCondition(text)] : conditions),
-  );
+  return comparisons.map((comparison) => comparisonTerm(comparison, mayBeText));
 }
 
-/** @param {import('./comparison.js').TypedComparison & ReturnType<typeof resolveComparison>} typed */
+/** @param {ResolvedComparison} typed @param {boolean} mayBeText */
+function comparisonTerm({ key, conditions, text, resemblesLog }, mayBeText) {
+  const [first] = conditions;
+  if (!first || first.not) return anyOfTerm(conditions);
+  if (mayBeText) return textSearchTerm(text, conditions);
+  const isAttributeKey = !isResourceKey(key) && conditions.some(({ field }) => attributeKey(field) === key);
+  if (!resemblesLog || !isAttributeKey || first.comparison !== '=') return anyOfTerm(conditions);
+  // A phrase matches whole words, so `id=12` does not find `id=123`.
+  return anyOfTerm([...conditions, { field: ANY_FIELD, comparison: ':', value: text, not: false }]);
+}
+
+/** @param {ResolvedComparison} typed */
 function isCondition({ key, comparison, value, not, isQuoted, isKnown, conditions }) {
   if (conditions.length === 0 || (value === '' && !isQuoted)) return false;
   // A key that no span has yet may still arrive. But its negation would match every span, `a~b(` is no regular expression, and
@@ -79,12 +88,12 @@ export function possibleKeys(text) {
   const typed = text.trim();
   if (isLogsQl(typed, [])) return [];
   const keys = [firstField(typed), ...readComparisons(typed).map(({ key }) => key)];
-  return [...new Set(keys)].filter((key) => key !== '' && !isSpanField(key) && namedField(key) !== SERVICE);
+  return [...new Set(keys)].filter((key) => key !== '' && !isSpanField(key) && !isResourceKey(key));
 }
 
 /** @param {string} text */
 function textTerm(text) {
   const quoted = IN_QUOTES.exec(text)?.[1];
-  if (quoted !== undefined || !WILDCARD.test(text)) return anyOfTerm([textCondition(quoted ?? text)]);
-  return anyOfTerm([conditionOn('name', { comparison: '=', value: text, not: false, isQuoted: false }), textCondition(text)]);
+  if (quoted !== undefined || !WILDCARD.test(text)) return textSearchTerm(quoted ?? text);
+  return textSearchTerm(text, [conditionOn('name', { comparison: '=', value: text, not: false, isQuoted: false })]);
 }

@@ -12,7 +12,7 @@ import { fromMs, formatMinute } from '../shared/time.js';
 import { joinTerms, parseFilter } from '../filter/parse.js';
 import { describeTerm } from '../filter/describe.js';
 import { isTraceQl, withoutStrings } from '../filter/language.js';
-import { lookUpTyped, mayHaveTrace } from '../filter/lookup.js';
+import { keyLookup, lookUpTyped, mayHaveTrace } from '../filter/lookup.js';
 import { isPastedObject } from '../filter/typed.js';
 import { anyFieldContains } from '../filter/word.js';
 import { extractIds, idsAsWritten } from './ids.js';
@@ -81,6 +81,7 @@ class TargetResolver {
   #requestId = 0;
   /** ID of the request whose first result opens automatically. */
   #autoOpenRequestId = 0;
+  #lookUpKey = keyLookup();
 
   /** @param {OptionList<string>} options @param {(href: string) => void} open @param {AbortSignal} signal */
   constructor(options, open, signal) {
@@ -143,7 +144,7 @@ class TargetResolver {
     const all = typed ? [...found, ...pages, ...views, ...recent] : [...recent, ...pages, ...views, ...found];
     this.#show(all);
     if (!text || this.signal.aborted) return;
-    const terms = await lookUpTyped(text);
+    const terms = await lookUpTyped(text, this.#lookUpKey);
     if (requestId === this.#requestId && !this.signal.aborted) this.#show([...all, searchTarget(text, joinTerms(terms))]);
   }
 

@@ -5,10 +5,10 @@ import { queryTraffic } from '../shared/api.js';
 import { timeStep } from '../shared/chart.js';
 import { SERIES_STATS, seriesByGroup, groupKey } from '../shared/series.js';
 import { serializeDuration } from '../shared/format.js';
-import { quote } from '../shared/logsql.js';
+import { allOf, quote } from '../shared/logsql.js';
 import { fromMs, previousPeriod, rangeSeconds, rangeParams, toMs } from '../shared/time.js';
 import { MIN_SAMPLE_SIZE } from '../shared/significance.js';
-import { findSilence } from './silence.js';
+import { findSilence, isUsualPause } from './silence.js';
 
 /** @typedef {import('../shared/time.js').TimeRange} TimeRange */
 /**
@@ -29,6 +29,8 @@ export const REQUEST_FILTER = 'kind:in(2,5)';
 const SPARKLINE_STEPS = 30;
 /** In a much longer range, one step could hide a recent outage. */
 const RECENT_MS = 3_600_000;
+/** The range may be too short, or its steps too long, to show the usual pauses. They are taken from a day in steps of five minutes. */
+const HISTORY = { ms: 86_400_000, steps: 288 };
 
 /** @param {string} filter @param {string} field */
 export const statsQuery = (filter, field) => `${filter} | stats by (${quote(field)}) ${SERIES_STATS}`;
@@ -58,7 +60,7 @@ export async function fetchGroupStats(filter, field, range, options) {
   const [current, previous] = [byValue(now.rows), byValue(before.rows)];
   for (const [value, { count }] of previous)
     if (count >= MIN_SAMPLE_SIZE && !current.has(value)) current.set(value, parseStats({ total: '0' }, range));
-  const measured = [...current].map(([value, numbers]) => ({
+  const all = [...current].map(([value, numbers]) => ({
     value,
     now: numbers,
     before: previous.get(value) ?? null,
@@ -66,13 +68,33 @@ export async function fetchGroupStats(filter, field, range, options) {
     steps: steps.courses.get(groupKey({ [field]: value }, [field])) ?? [],
     silentSince: silenceIn(steps, field, value, end) ?? (recentSteps && silenceIn(recentSteps, field, value, end)),
   }));
+  const silent = all.filter((one) => one.silentSince || one.now.count === 0).map(({ value }) => value);
+  const pausing = await fetchPausing(filter, field, silent, end, options);
+  const measured = all.flatMap((one) => {
+    if (!pausing.has(one.value)) return [one];
+    return one.now.count > 0 ? [{ ...one, silentSince: null }] : [];
+  });
   return { measured, step: steps.step, partial: now.partial || before.partial || steps.partial, previousCoverage };
 }
 
+/**
+ * Those of the silent values that are often as quiet.
+ * @param {string} filter @param {string} field @param {string[]} silent @param {number} end Milliseconds
+ * @param {import('../shared/api.js').RequestOptions} options
+ */
+async function fetchPausing(filter, field, silent, end, options) {
+  if (silent.length === 0) return new Set();
+  const ofSilent = allOf(filter, `${quote(field)}:in(${silent.map((value) => JSON.stringify(value))})`);
+  const series = await fetchSeries(ofSilent, [field], { from: fromMs(end - HISTORY.ms), to: fromMs(end) }, HISTORY.steps, options);
+  return new Set(silent.filter((value) => isUsualPause(countsOf(series, field, value), { ...series, end })));
+}
+
+/** @param {Awaited<ReturnType<typeof fetchSeries>>} series @param {string} field @param {string} value */
+const countsOf = ({ courses }, field, value) => (courses.get(groupKey({ [field]: value }, [field])) ?? []).map(({ all }) => all);
+
 /** @param {Awaited<ReturnType<typeof fetchSeries>>} series @param {string} field @param {string} value @param {number} end Milliseconds */
-function silenceIn({ courses, start, step }, field, value, end) {
-  const counts = (courses.get(groupKey({ [field]: value }, [field])) ?? []).map(({ all }) => all);
-  const since = findSilence(counts, { start, step, end });
+function silenceIn(series, field, value, end) {
+  const since = findSilence(countsOf(series, field, value), { ...series, end });
   return since === null ? null : fromMs(since);
 }
 

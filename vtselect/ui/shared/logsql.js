@@ -35,3 +35,6 @@ export const ERROR_PATTERN_PIPES = 'copy "derived:error" as pattern | collapse_n
 
 /** Escapes a string for a regular expression. @param {string} text */
 export const escapeRegExp = (text) => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
+
+/** A regular expression for a searched text. Any whitespace matches any other, because an input has only one line. @param {string} text */
+export const textPattern = (text) => escapeRegExp(text).replace(/[ \t\n\r\f]+/g, '\\s+');

@@ -3,7 +3,7 @@
 import { FAILED_FILTER, FAILURE_WORDS } from '../shared/logsql.js';
 import { icon, make } from '../shared/dom.js';
 import { count } from '../shared/format.js';
-import { lookUpTyped } from '../filter/lookup.js';
+import { keyLookup, lookUpTyped } from '../filter/lookup.js';
 import { joinTerms } from '../filter/parse.js';
 import { locateSpans } from './find.js';
 
@@ -18,7 +18,7 @@ async function findTyped(typed, linked, signal) {
   const find = (/** @type {string} */ filter) => Promise.all(linked.sources.map((source) => source.find(filter, signal)));
   // A file or an archived trace may have keys that no stored span has.
   const hasMatch = async (/** @type {string} */ filter) => (await find(filter)).some(({ spans }) => spans.length > 0);
-  const filter = joinTerms(await lookUpTyped(typed, hasMatch));
+  const filter = joinTerms(await lookUpTyped(typed, keyLookup(hasMatch)));
   // The rows say "failed", although no field has that word.
   return find(FAILURE_WORDS.test(typed) ? `${filter} or ${FAILED_FILTER}` : filter);
 }

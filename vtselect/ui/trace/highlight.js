@@ -1,10 +1,10 @@
 // Highlights the searched text in a longer one.
 
-import { escapeRegExp } from '../shared/logsql.js';
+import { textPattern } from '../shared/logsql.js';
 import { make } from '../shared/dom.js';
 
 /** The offset and the content of each occurrence, in any case. @param {string} text @param {string} find */
-export const occurrences = (text, find) => (find === '' ? [] : text.matchAll(new RegExp(escapeRegExp(find), 'gi')));
+export const occurrences = (text, find) => (find === '' ? [] : text.matchAll(new RegExp(textPattern(find), 'gi')));
 
 /** @param {HTMLElement} element Receives the text @param {string} text @param {string} find */
 export function setHighlightedText(element, text, find) {

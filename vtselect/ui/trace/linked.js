@@ -14,8 +14,8 @@ export class LinkedTraces {
   #embedded = [];
   /** @type {TraceSource[]} */
   #sources;
-  /** All outgoing and incoming links. @type {Promise<import('./links.js').Link[]>} */
-  links = Promise.resolve([]);
+  /** The outgoing and incoming links. @type {Promise<import('./links.js').FoundLinks>} */
+  links = Promise.resolve({ links: [], isComplete: true });
 
   /**
    * @param {TraceSource} mainSource

@@ -7,6 +7,7 @@ import { pluralize } from '../shared/format.js';
 import { SERVICE } from '../shared/logsql.js';
 import { button } from '../shared/notice.js';
 import { popup } from '../shared/popup.js';
+import { toIso } from '../shared/time.js';
 import { showToast } from '../shared/toast.js';
 import { attributeList } from './attributes.js';
 
@@ -22,22 +23,36 @@ import { attributeList } from './attributes.js';
  * @property {string[]} names Service and name of the other end's span, where they are known
  * @property {boolean} to True if this trace's span links to the other one
  */
+/** @typedef {{ links: Link[], isComplete: boolean, problem?: string }} FoundLinks `problem`: why the request failed */
 
 const DAY = 86_400_000_000_000n;
-const MAX_LINKS = 100;
+/** In each direction. */
+const MAX_LINKING_SPANS = 100;
 const LINK_FIELD = /^link:link_trace_id:(\d+)$/;
 
+/** @param {string} traceId */
+const linksFrom = (traceId) => `trace_id:=${traceId} "link:link_trace_id":*`;
+/** @param {string} traceId */
+const linksTo = (traceId) => `"link:link_trace_id":=${traceId} !trace_id:=${traceId}`;
+
 /**
- * All links from and to a trace.
- * @param {Trace} trace @param {AbortSignal} signal @returns {Promise<Link[]>}
+ * The links from and to a trace.
+ * @param {Trace} trace @param {AbortSignal} signal @returns {Promise<FoundLinks>}
  */
-export async function fetchLinks({ traceId, origin }, signal) {
-  const time = { start: String(origin - DAY), end: String(origin + DAY), limit: MAX_LINKS };
+export function fetchLinks(trace, signal) {
+  return queryLinks(trace, signal).catch((error) => ({ links: [], isComplete: false, problem: String(error.message ?? error) }));
+}
+
+/** @param {Trace} trace @param {AbortSignal} signal @returns {Promise<FoundLinks>} */
+async function queryLinks({ traceId, origin }, signal) {
+  // One more span tells whether the list is complete.
+  const limit = MAX_LINKING_SPANS + 1;
   const [outgoing, incoming] = await Promise.all([
-    queryRows(`trace_id:=${traceId} "link:link_trace_id":*`, { limit: MAX_LINKS }, { signal }),
-    queryRows(`"link:link_trace_id":=${traceId} !trace_id:=${traceId}`, time, { signal }),
+    queryRows(linksFrom(traceId), { limit }, { signal }),
+    queryRows(linksTo(traceId), { start: String(origin - DAY), end: String(origin + DAY), limit }, { signal }),
   ]);
-  return [
+  const isComplete = [outgoing, incoming].every(({ rows, partial }) => rows.length < limit && !partial);
+  const links = [
     ...outgoing.rows.flatMap((row) => linkTargets(row).map((target) => ({ own: row['span_id'] ?? '', ...target, names: [], to: true }))),
     ...incoming.rows.flatMap((row) =>
       linkTargets(row)
@@ -51,6 +66,7 @@ export async function fetchLinks({ traceId, origin }, signal) {
         })),
     ),
   ];
+  return { links, isComplete };
 }
 
 /** The link targets in a LogsQL row. @param {Record<string, string>} row */
@@ -75,7 +91,7 @@ export function linkList(view, details, linked, context) {
     const link = { own: details.id, traceId, spanId, names: [], to: true };
     add([entry(view, link, linked), attributeList('', attributes, 'link:link_attr:', context)]);
   }
-  void linked.links.then((links) =>
+  void linked.links.then(({ links }) =>
     add(links.filter((link) => !link.to && link.own === details.id).map((link) => entry(view, link, linked))),
   );
   return element;
@@ -88,22 +104,32 @@ export function linkList(view, details, linked, context) {
  */
 export function linkedTracesButton(view, linked) {
   const element = make('span', {});
-  void linked.links.then((links) => {
-    const ownTraceId = view.model.trace.traceId;
+  void linked.links.then(({ links, isComplete, problem }) => {
+    if (problem) return setChildren(element, make('span', { class: 'warning', title: problem }, 'Linked traces could not be loaded'));
+    const { traceId, origin } = view.model.trace;
+    /** @type {Map<string, Link>} */
+    const others = new Map();
     // Spans may also link to others of the same trace.
-    const others = links.filter(
-      (link, index) => link.traceId !== ownTraceId && links.findIndex((other) => other.traceId === link.traceId) === index,
-    );
-    if (others.length === 0) return;
+    for (const link of links) if (link.traceId !== traceId && !others.has(link.traceId)) others.set(link.traceId, link);
+    if (others.size === 0 && isComplete) return;
+    const label = `${isComplete ? '' : 'at least '}${pluralize(others.size, 'linked trace')}`;
+    const entries = () => [...others.values()].map((link) => entry(view, link, linked));
     setChildren(
       element,
       popup(
-        button(pluralize(others.length, 'linked trace'), () => {}, 'act'),
-        () => others.map((link) => entry(view, link, linked)),
+        button(label, () => {}, 'act'),
+        () => (isComplete ? entries() : [allLinksNote(traceId, origin), ...entries()]),
       ),
     );
   });
   return element;
+}
+
+/** @param {string} traceId @param {bigint} origin */
+function allLinksNote(traceId, origin) {
+  const q = `(${linksFrom(traceId)}) or (${linksTo(traceId)})`;
+  const href = pageUrl('', { q, of: 'spans', env: null, range: null, from: toIso(origin - DAY), to: toIso(origin + DAY) });
+  return make('p', { class: 'span-link' }, 'This list may be incomplete.', make('a', { class: 'act', href }, 'Search all linking spans'));
 }
 
 /** @param {TraceView} view @param {Link} link @param {LinkedTraces} linked */

@@ -98,7 +98,7 @@ function show(body, trace, completeness, source, signal) {
     },
     signal,
   );
-  linked.links = source.fromFile ? Promise.resolve([]) : fetchLinks(trace, signal).catch(() => []);
+  if (!source.fromFile) linked.links = fetchLinks(trace, signal);
   void linked.restore(getParam('with').split(',').filter(Boolean));
   const options = { fromFile: source.fromFile, file: currentFile()?.name ?? '', signal };
   // Requests are numbered, so that a late response cannot overwrite a newer one.

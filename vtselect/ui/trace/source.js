@@ -48,14 +48,7 @@ export function serverSource(traceId, attribute = '') {
       );
       return { trace: readOutlines(value)[0] ?? null, partial: partial || value.partial === true, truncation: value.truncation };
     },
-    async spans(ids, signal) {
-      const found = [];
-      for (let first = 0; first < ids.length; first += MAX_IDS_PER_REQUEST) {
-        const params = { trace_id: traceId, span_id: ids.slice(first, first + MAX_IDS_PER_REQUEST) };
-        found.push(...readOtlp((await fetchJson('ui/spans', params, { signal })).value));
-      }
-      return found;
-    },
+    spans: (ids, signal) => fetchSpans(traceId, ids, { signal }),
     async find(query, signal) {
       const { value, partial } = await fetchJson('ui/find', { trace_id: traceId, query }, { signal });
       return { spans: value.spans, partial };
@@ -67,12 +60,28 @@ export function serverSource(traceId, attribute = '') {
   };
 }
 
+/** @param {string} traceId @param {string[]} ids @param {{ signal: AbortSignal, body?: Blob }} options `body`: a file to read them from */
+async function fetchSpans(traceId, ids, options) {
+  const found = [];
+  for (let first = 0; first < ids.length; first += MAX_IDS_PER_REQUEST) {
+    const params = new URLSearchParams({ trace_id: traceId });
+    for (const id of ids.slice(first, first + MAX_IDS_PER_REQUEST)) params.append('span_id', id);
+    found.push(...readOtlp((await fetchJson(`ui/spans?${params}`, {}, options)).value));
+  }
+  return found;
+}
+
 /** @returns {TraceSource | null} Null after a reload: files are not stored */
 export function fileSource() {
   const file = currentFile();
   if (!file) return null;
   /** @type {any[]} */
   const spans = file.trace.spans;
+  const readSpans = async (/** @type {string[]} */ ids) => {
+    const { jaegerSpan } = await import('./jaeger.js');
+    const wanted = new Set(ids);
+    return spans.filter((span) => wanted.has(String(span.spanID))).map((span) => jaegerSpan(file.trace, span));
+  };
   return {
     fromFile: true,
     attribute: '',
@@ -81,10 +90,13 @@ export function fileSource() {
       const outline = jaegerOutline(file.trace, (await serverInfo()).outcome_attributes);
       return { trace: spans.length > 0 ? readOutline(await analyzeOutline(outline, signal)) : null, partial: false };
     },
-    async spans(ids) {
-      const { jaegerSpan } = await import('./jaeger.js');
-      const wanted = new Set(ids);
-      return spans.filter((span) => wanted.has(String(span.spanID))).map((span) => jaegerSpan(file.trace, span));
+    async spans(ids, signal) {
+      const found = await readSpans(ids);
+      if (!file.original) return found;
+      // Jaeger's format has no place for the attributes of links, so these spans are read from the original.
+      const linking = new Set(found.filter(({ links }) => links.length > 0).map(({ id }) => id));
+      const whole = await fetchSpans(file.trace.traceID, [...linking], { signal, body: file.original });
+      return [...found.filter(({ id }) => !linking.has(id)), ...whole];
     },
     find: (query, signal) => findInFile(file, query, signal),
     async findWithEvents() {
@@ -92,8 +104,8 @@ export function fileSource() {
       const withEvents = spans.filter((span) => span.logs?.length);
       return { spans: withEvents.map((span) => ({ id: String(span.spanID), kind: kindOf(span) })), partial: false };
     },
-    async annotations(ids, signal) {
-      return (await this.spans(ids, signal)).map(toAnnotation);
+    async annotations(ids) {
+      return (await readSpans(ids)).map(toAnnotation);
     },
   };
 }
