@@ -86,7 +86,7 @@ test('typed comparisons become the intended LogsQL', () => {
     ['deployment.environment.name=test', '"resource_attr:deployment.environment.name":=test'],
     ['deployment.environment != test', '!"resource_attr:deployment.environment":=test'],
     ['env = test', atEveryLevel('env', '=test')],
-    ['env=test', atEveryLevel('env', '=test', '*:"env=test"')],
+    ['env=test', atEveryLevel('env', '=test')],
     ['user!=a', `!${atEveryLevel('user', '=a')}`],
     ['user = ""', `!${atEveryLevel('user', '*')}`],
     ['user:=a', atEveryLevel('user', '=a')],
@@ -106,7 +106,7 @@ test('typed comparisons become the intended LogsQL', () => {
     ['error=true span.kind=client and took > 5ms', '"derived:outcome":=failed kind:=client duration:>5ms'],
     ['query = SELECT a WHERE b=1', atEveryLevel('query', '="SELECT a WHERE b=1"')],
     ['query = a=1 b=2', atEveryLevel('query', '="a=1 b=2"')],
-    ['query=/a?b=1&c=2', atEveryLevel('query', '="/a?b=1&c=2"', '*:"query=/a?b=1&c=2"')],
+    ['query=/a?b=1&c=2', atEveryLevel('query', '="/a?b=1&c=2"')],
   ])
     assert.equal(read(typed), query, typed);
 });
@@ -115,8 +115,7 @@ test('a comparison may be written as people paste it', () => {
   const values = ['=c-7', ' == c-7', "='c-7'", '="c-7"', '=“c-7”', ' = ‘c-7’', '=c-7 ', '=c-7\n', ': c-7', ': "c-7",', ' === `c-7`'];
   for (const rest of values) {
     const typed = `customer.id${rest}`;
-    const phrase = rest.startsWith(' ') ? [] : [`*:${JSON.stringify(typed.trim())}`];
-    assert.equal(read(typed), atEveryLevel('customer.id', '="c-7"', ...phrase), rest);
+    assert.equal(read(typed), atEveryLevel('customer.id', '="c-7"'), rest);
     assert.deepEqual(parseFilter(read(typed)).parts.map(describeTerm), ['customer.id = c-7']);
   }
 });

@@ -138,9 +138,9 @@ test(`stored values are found as they are, and by their key (seed ${SEED})`, asy
   }
 });
 
-test('a text is found across line breaks, in a message although it has a known key, and as an exception', async () => {
+test('a text is found across line breaks, in quotes although it has a known key, and as an exception', async () => {
   const page = await visit();
-  for (const typed of ['SELECT price FROM rates', 'customer.id=55', "KeyError: 'GBP'"]) {
+  for (const typed of ['SELECT price FROM rates', '"for customer.id=556"', "KeyError: 'GBP'"]) {
     await addFilter(page, typed);
     await waitForTraces(page, '1 trace');
     await removeFilter(page);

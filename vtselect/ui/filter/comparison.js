@@ -10,7 +10,6 @@
  * @property {boolean} not
  * @property {boolean} isQuoted True if the value is in quotes
  * @property {boolean} resemblesProse True for forms that messages also have: `error: timeout`, `user=ann has no cart`
- * @property {boolean} resemblesLog True for `a=1` and `a: 1`, which logs and URLs also have, unlike `a = 1`
  */
 
 /** Editors and chat programs replace straight quotes with typographic ones. */
@@ -62,7 +61,6 @@ export function readComparison(text) {
     not: (negation !== '') !== /[!≠]/.test(operator),
     isQuoted: quotedValue !== null,
     resemblesProse: operator === ':' ? hasBareSpaces || !/^[^"]*[._]/.test(left) : hasBareSpaces && !isSpaced,
-    resemblesLog: operator === ':' ? isSpaced : operator === '=' && !isSpaced,
   };
 }
 

@@ -1,7 +1,6 @@
 // Recognizes the terms that `readTyped` builds from several alternatives, so that they are shown and edited as they were typed. Pure.
 
 import { OUTCOME } from '../shared/logsql.js';
-import { readComparison } from './comparison.js';
 import { ANY_FIELD, attributeKey } from './fields.js';
 import { keyOf } from './keys.js';
 import { parseAnyOf } from './parse.js';
@@ -21,19 +20,11 @@ export function parseTag(term) {
   const alternatives = plain.condition ? [plain.condition] : parseAnyOf(plain.text);
   const last = alternatives.at(-1);
   const text = alternatives.length > 1 && last?.field === ANY_FIELD && last.comparison === '~' ? wordFromRegExp(last.value) : '';
-  // `a=1` ends with the phrase `a=1`, which reads the same.
-  const hasPhrase = alternatives.length > 1 && last?.field === ANY_FIELD && last.comparison === ':' && isPhraseOf(last.value, alternatives);
   // `error=true` begins with the derived outcome, followed by the attribute.
   const isErrorFlag = alternatives[0]?.field === OUTCOME && attributeKey(alternatives[1]?.field ?? '') === 'error';
-  const conditions = alternatives.slice(isErrorFlag ? 1 : 0, text || hasPhrase ? -1 : undefined);
+  const conditions = alternatives.slice(isErrorFlag ? 1 : 0, text ? -1 : undefined);
   const [condition] = conditions;
   if (!condition || conditions.some(({ comparison, value }) => comparison !== condition.comparison || value !== condition.value))
     return null;
   return { condition, keys: [...new Set(conditions.map(({ field }) => keyOf(field)))], text };
-}
-
-/** @param {string} phrase @param {Condition[]} conditions */
-function isPhraseOf(phrase, conditions) {
-  const key = readComparison(phrase)?.key;
-  return conditions.some(({ field }) => attributeKey(field) === key);
 }

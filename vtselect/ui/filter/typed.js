@@ -1,7 +1,7 @@
 // The UI's one reader of typed text: comparisons, LogsQL, or a text to search for in all fields. Pure.
 
 import { FIELD_PREFIX, isWordKey, readComparisons } from './comparison.js';
-import { ANY_FIELD, attributeKey } from './fields.js';
+import { attributeKey } from './fields.js';
 import { conditionOn, isResourceKey, isSpanField, namedField, resolveComparison } from './keys.js';
 import { anyOfTerm, parseTerm } from './parse.js';
 import { textSearchTerm } from './word.js';
@@ -39,18 +39,9 @@ export function readTyped(text, knownFields, aliases = new Map()) {
   }));
   if (comparisons.length === 0 || !comparisons.every(isCondition)) return [textTerm(typed)];
   const mayBeText = comparisons.some(({ isKnown, resemblesProse }) => !isKnown || resemblesProse);
-  return comparisons.map((comparison) => comparisonTerm(comparison, mayBeText));
-}
-
-/** @param {ResolvedComparison} typed @param {boolean} mayBeText */
-function comparisonTerm({ key, conditions, text, resemblesLog }, mayBeText) {
-  const [first] = conditions;
-  if (!first || first.not) return anyOfTerm(conditions);
-  if (mayBeText) return textSearchTerm(text, conditions);
-  const isAttributeKey = !isResourceKey(key) && conditions.some(({ field }) => attributeKey(field) === key);
-  if (!resemblesLog || !isAttributeKey || first.comparison !== '=') return anyOfTerm(conditions);
-  // A phrase matches whole words, so `id=12` does not find `id=123`.
-  return anyOfTerm([...conditions, { field: ANY_FIELD, comparison: ':', value: text, not: false }]);
+  return comparisons.map(({ conditions, text }) =>
+    mayBeText && !conditions[0]?.not ? textSearchTerm(text, conditions) : anyOfTerm(conditions),
+  );
 }
 
 /** @param {ResolvedComparison} typed */
