@@ -68,7 +68,6 @@ fn name_before_index(column: &Column) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::exec::filters::RowFilter;
     use crate::fields::{StreamNameCache, span_rows};
     use crate::plan::split_filter;
