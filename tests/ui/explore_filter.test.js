@@ -131,10 +131,24 @@ test('a key that no span has yet, and a sentence that begins with a key, match a
     ['user=ann has no cart', 'user', '="ann has no cart"'],
     ['db:5432 unreachable', 'db', '"5432 unreachable"'],
     ['status=200, got 503', 'status', '="200, got 503"'],
+    ['query = dial cache:6379', 'query', '="dial cache:6379"'],
   ]) {
     assert.equal(read(typed), atEveryLevel(key, filter, anyFieldContains(typed)), typed);
     assert.deepEqual(parseFilter(read(typed)).parts.map(describeTerm), [`field or text matches ${typed}`]);
   }
+});
+
+test('a message that also reads as several comparisons is one chip', () => {
+  const typed = 'ticket=7 retry=true';
+  assert.equal(read(typed), `((${atEveryLevel('ticket', '="7"')} ${atEveryLevel('retry', '=true')}) or ${anyFieldContains(typed)})`);
+  for (const text of [typed, 'Error: code E7: refused', 'db: down user: ann']) {
+    const labels = parseFilter(`${read(text)} !${read(text)}`).parts.map(describeTerm);
+    assert.deepEqual(labels, [`field or text matches ${text}`, `field or text does not match ${text}`]);
+  }
+  const tags = readTyped('customer.id=7 ticket=8', KNOWN).map(describeTerm);
+  assert.deepEqual(tags, ['field or text matches customer.id=7', 'field or text matches ticket=8']);
+  const written = `((name:=a kind:=2) or ${anyFieldContains('b')})`;
+  assert.equal(describeTerm(parseTerm(written)), written);
 });
 
 test('quoted text is text, and so is anything whose left side is no field', () => {

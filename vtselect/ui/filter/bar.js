@@ -7,7 +7,7 @@ import { drawAfterPopups, popupItem, popup } from '../shared/popup.js';
 import { refreshNow } from '../shared/time.js';
 import { FilterField } from './field.js';
 import { joinTerms, parseAnyOf, parseFilter, parseTerm, formatCondition } from './parse.js';
-import { withoutException } from './word.js';
+import { parseListOrText, withoutException } from './word.js';
 import { describeTerm, termLabels } from './describe.js';
 
 /** @typedef {import('./parse.js').FilterTerm} FilterTerm */
@@ -101,7 +101,7 @@ function chipLabel(term) {
 function chip(term, actions) {
   const { condition } = term;
   const plain = withoutException(term);
-  const alternatives = plain.condition ?? parseAnyOf(plain.text)[0];
+  const alternatives = plain.condition ?? parseListOrText(term)?.condition ?? parseAnyOf(plain.text)[0];
   const negated = condition
     ? formatCondition({ ...condition, not: !condition.not })
     : alternatives && (alternatives.not ? term.text.slice(1) : `!${term.text}`);

@@ -1,10 +1,11 @@
 // Recognizes the terms that `readTyped` builds from several alternatives, so that they are shown and edited as they were typed. Pure.
 
 import { OUTCOME } from '../shared/logsql.js';
+import { readComparisons } from './comparison.js';
 import { ANY_FIELD, attributeKey } from './fields.js';
 import { keyOf } from './keys.js';
 import { parseAnyOf } from './parse.js';
-import { withoutException, wordFromRegExp } from './word.js';
+import { parseListOrText, withoutException, wordFromRegExp } from './word.js';
 
 /** @typedef {import('./parse.js').Condition} Condition */
 /**
@@ -16,6 +17,8 @@ import { withoutException, wordFromRegExp } from './word.js';
 
 /** @param {import('./parse.js').FilterTerm} term @returns {Tag | null} */
 export function parseTag(term) {
+  const listTag = parseListTag(term);
+  if (listTag) return listTag;
   const plain = withoutException(term);
   const alternatives = plain.condition ? [plain.condition] : parseAnyOf(plain.text);
   const last = alternatives.at(-1);
@@ -27,4 +30,13 @@ export function parseTag(term) {
   if (!condition || conditions.some(({ comparison, value }) => comparison !== condition.comparison || value !== condition.value))
     return null;
   return { condition, keys: [...new Set(conditions.map(({ field }) => keyOf(field)))], text };
+}
+
+/** A text that also reads as several comparisons has no single key. @param {import('./parse.js').FilterTerm} term @returns {Tag | null} */
+function parseListTag(term) {
+  const found = parseListOrText(term);
+  if (!found) return null;
+  const text = wordFromRegExp(found.condition.value);
+  const isTyped = found.list.length > 1 && found.list.length === readComparisons(text).length;
+  return isTyped ? { condition: found.condition, keys: [], text } : null;
 }

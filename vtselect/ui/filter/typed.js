@@ -1,10 +1,10 @@
 // The UI's one reader of typed text: comparisons, LogsQL, or a text to search for in all fields. Pure.
 
-import { FIELD_PREFIX, isWordKey, readComparisons } from './comparison.js';
+import { FIELD_PREFIX, isWordKey, readComparison, readComparisons } from './comparison.js';
 import { attributeKey } from './fields.js';
 import { conditionOn, isResourceKey, isSpanField, namedField, resolveComparison } from './keys.js';
 import { anyOfTerm, parseTerm } from './parse.js';
-import { textSearchTerm } from './word.js';
+import { listOrTextTerm, textSearchTerm } from './word.js';
 
 /** @typedef {import('./parse.js').FilterTerm} FilterTerm */
 /** @typedef {import('./comparison.js').TypedComparison & ReturnType<typeof resolveComparison>} ResolvedComparison */
@@ -33,16 +33,26 @@ export function readTyped(text, knownFields, aliases = new Map()) {
   const typed = text.trim();
   if (typed === '') return [];
   if (isLogsQl(typed, knownFields, aliases)) return [parseTerm(typed)];
-  const comparisons = readComparisons(typed).map((found) => ({
-    ...found,
-    ...resolveComparison(found, knownFields, aliases.get(found.key)),
-  }));
-  if (comparisons.length === 0 || !comparisons.every(isCondition)) return [textTerm(typed)];
-  const mayBeText = comparisons.some(({ isKnown, resemblesProse }) => !isKnown || resemblesProse);
-  return comparisons.map(({ conditions, text }) =>
-    mayBeText && !conditions[0]?.not ? textSearchTerm(text, conditions) : anyOfTerm(conditions),
-  );
+  /** @param {import('./comparison.js').TypedComparison} found */
+  const resolve = (found) => ({ ...found, ...resolveComparison(found, knownFields, aliases.get(found.key)) });
+  const comparisons = readComparisons(typed).map(resolve);
+  if (comparisons.length === 0 || !comparisons.every(isCondition)) {
+    // In `error.message = dial db:5432`, the value only resembles the rest of a list.
+    const whole = readComparison(typed);
+    const resolved = whole?.comparison === '=' && !whole.not ? resolve(whole) : null;
+    return [resolved?.isKnown && isCondition(resolved) ? textSearchTerm(typed, resolved.conditions) : textTerm(typed)];
+  }
+  if (comparisons.every(isCertain)) return comparisons.map(conditionTerm);
+  // Nothing shows that `Error: code 7: refused` is a list, so its parts must not match as separate texts.
+  if (comparisons.length > 1 && !comparisons.some(isCertain)) return [listOrTextTerm(comparisons.map(conditionTerm), typed)];
+  return comparisons.map(({ conditions, text }) => (conditions[0]?.not ? anyOfTerm(conditions) : textSearchTerm(text, conditions)));
 }
+
+/** True if the comparison is unlikely to be a part of a message. @param {ResolvedComparison} typed */
+const isCertain = ({ isKnown, resemblesProse }) => isKnown && !resemblesProse;
+
+/** @param {ResolvedComparison} typed */
+const conditionTerm = ({ conditions }) => anyOfTerm(conditions);
 
 /** @param {ResolvedComparison} typed */
 function isCondition({ key, comparison, value, not, isQuoted, isKnown, conditions }) {

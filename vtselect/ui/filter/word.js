@@ -2,7 +2,7 @@
 
 import { ANY_FIELD } from './fields.js';
 import { textPattern } from '../shared/logsql.js';
-import { anyOfTerm, formatCondition, parseTerm } from './parse.js';
+import { anyOfTerm, formatCondition, joinTerms, parseFilter, parseTerm } from './parse.js';
 
 /** @typedef {import('./parse.js').Condition} Condition */
 /** @typedef {import('./parse.js').FilterTerm} FilterTerm */
@@ -12,6 +12,7 @@ const EXCEPTION_TYPE = 'event:event_attr:exception.type';
 const EXCEPTION = /^([\p{L}_*][\p{L}\d_.$:\\/+*]*):\s+(.+)$/su;
 const STRING = String.raw`"(?:[^"\\]|\\.)*"`;
 const OR_EXCEPTION = new RegExp(String.raw`^(!?)\((.+) or \("${EXCEPTION_TYPE}":~${STRING} \*:~${STRING}\)\)$`, 's');
+const LIST_OR_TEXT = new RegExp(String.raw`^(!?)\(\((.+)\) or (\*:~${STRING})\)$`, 's');
 
 /** The condition that any field contains the text, in any case. @param {string} text @returns {Condition} */
 export const textCondition = (text) => ({ field: ANY_FIELD, comparison: '~', value: `(?i)${textPattern(text)}`, not: false });
@@ -25,20 +26,28 @@ export function wordFromRegExp(expression) {
   return textCondition(word).value === expression ? word : '';
 }
 
-/**
- * The term for spans that contain the text or meet one of the conditions. No field has the text `Type: message` of an exception, so its
- * two parts match as well.
- * @param {string} text @param {Condition[]} [conditions]
- */
-export function textSearchTerm(text, conditions = []) {
-  const term = anyOfTerm([...conditions, textCondition(text)]);
+/** The term for spans that contain the text or meet one of the conditions. @param {string} text @param {Condition[]} [conditions] */
+export const textSearchTerm = (text, conditions = []) => withException(anyOfTerm([...conditions, textCondition(text)]), text);
+
+/** The term for spans that match all terms of the list or contain the text. @param {FilterTerm[]} list @param {string} text */
+export const listOrTextTerm = (list, text) => withException(parseTerm(`((${joinTerms(list)}) or ${anyFieldContains(text)})`), text);
+
+/** The list and the text condition of a `listOrTextTerm`, or null for any other term. @param {FilterTerm} term */
+export function parseListOrText(term) {
+  const [, negation, list, search] = LIST_OR_TEXT.exec(withoutException(term).text) ?? [];
+  const condition = list ? parseTerm(`${negation}${search}`).condition : null;
+  return list && condition ? { list: parseFilter(list).parts, condition } : null;
+}
+
+/** No field has the text `Type: message` of an exception, so its two parts match as well. @param {FilterTerm} term @param {string} text */
+function withException(term, text) {
   const [, type, message] = EXCEPTION.exec(text) ?? [];
   if (!type || !message) return term;
   const hasType = formatCondition({ field: EXCEPTION_TYPE, comparison: '~', value: `(?i)${textPattern(type)}$`, not: false });
   return parseTerm(`(${term.text} or (${hasType} ${anyFieldContains(message)}))`);
 }
 
-/** The term without the alternative that `textSearchTerm` adds for an exception. @param {FilterTerm} term */
+/** The term without the alternative that `withException` adds. @param {FilterTerm} term */
 export function withoutException(term) {
   const [, negation, rest] = OR_EXCEPTION.exec(term.text) ?? [];
   return rest ? parseTerm(`${negation}${rest}`) : term;
