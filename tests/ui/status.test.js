@@ -46,6 +46,8 @@ test("a tenant's own retention is shown with its trash", async () => {
   const figure = (/** @type {string} */ name) => page.locator('.figures > div', { hasText: name }).locator('.value');
   assert.equal(await figure('Retention').textContent(), '2 days');
   assert.equal(await figure('In the trash').textContent(), new Date(old).toISOString().slice(0, 10));
+  await page.goto(`${server.url}/ui/retention?tenant=3:0`);
+  await page.getByText('Covers all tenants. Disk sizes include all replicas.').waitFor();
 });
 
 test('"No problems" needs the senders too', async () => {

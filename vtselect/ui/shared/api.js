@@ -61,6 +61,8 @@ export const partialReason = () => lastPartialReason || 'some of the stored span
 
 /** Endpoints that cover only this deployment, and reject lists of tenants and members. */
 const LOCAL_PATHS = /^(archive|federation|retention|usage|ui\/status)\b/;
+/** Endpoints that cover all tenants, and reject a request that names one. */
+const TENANTLESS_PATHS = /^retention\b/;
 
 /** The tenant headers. The tenants always come from the URL, never from an earlier choice. @returns {Record<string, string>} */
 export function tenantHeaders(tenants = selectedTenants()) {
@@ -93,7 +95,7 @@ export async function apiFetch(path, params = {}, options = {}) {
   const headers = {
     ...SIGN_IN_HEADER,
     'X-Accept-Caveats': 'true',
-    ...tenantHeaders(tenants),
+    ...(TENANTLESS_PATHS.test(path) ? {} : tenantHeaders(tenants)),
     ...(options.body === undefined ? {} : { 'Content-Type': 'application/json' }),
   };
   // On Back, browsers would reuse a cached response, which may belong to another tenant.
