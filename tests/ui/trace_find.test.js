@@ -118,7 +118,7 @@ test('without a response, Find claims nothing and the details of another span di
   await expectStatus(page, 'The server cannot be reached');
 
   await page.getByRole('row', { name: /^awkward, root/ }).click();
-  await details(page).getByText('The server cannot be reached').waitFor();
+  await details(page).getByText('No connection to the server').waitFor();
   assert.equal(await details(page).getByRole('heading', { name: 'Links' }).count(), 0);
 });
 
