@@ -163,6 +163,10 @@ test('the dialog lists the matching values, and narrows to one of them in all fi
   await dialog.getByText('Erased 3 traces with 6 spans').waitFor();
   const remaining = [10, 11, 12, 13, 14].map((number) => countSpans(`trace_id:=${id(number)}`));
   assert.deepEqual(await Promise.all(remaining), [0, 2, 2, 0, 0]);
+  await dialog.getByText('Narrowing left out at least 1 matching trace').waitFor();
+  await press('Count the rest');
+  await dialog.getByText('Erase 2 traces').waitFor();
+  await Promise.all([page.waitForEvent('load'), press('Cancel')]);
 });
 
 test('a widened erasure covers all times, levels, span types and environments, also with a selected area', async () => {

@@ -147,10 +147,13 @@ test('the service and attributes of a long build can be picked and typed', async
   await build.waitFor();
   for (const typed of ['stage=linking', 'linking']) {
     await page.goto(`${server.url}/ui/?range=15m`);
+    const otherTimes = page.waitForResponse((response) => /%21_time/.test(response.request().postData() ?? ''));
     await page.getByRole('combobox', { name: /Filter/ }).fill(typed);
     await page.keyboard.press('Enter');
     await page.locator('.view').getByText('1 trace', { exact: true }).waitFor();
     await build.waitFor();
+    // The build started before the range, but it is listed, and so is no further match.
+    assert.doesNotMatch(await (await otherTimes).text(), /"last":"\d/);
   }
 });
 

@@ -6,6 +6,7 @@ import { joinTerms, parseFilter, parseTerm, formatCondition } from '../../vtsele
 import { acrossTrace, withSimilarKeys } from '../../vtselect/ui/filter/alternatives.js';
 import { describeTerm } from '../../vtselect/ui/filter/describe.js';
 import { keyOf } from '../../vtselect/ui/filter/keys.js';
+import { searchParts, searchedValue } from '../../vtselect/ui/filter/searched.js';
 import { readTyped } from '../../vtselect/ui/filter/typed.js';
 import { anyFieldContains } from '../../vtselect/ui/filter/word.js';
 
@@ -152,7 +153,7 @@ test('a message that also reads as several comparisons is one chip', () => {
 });
 
 test('quoted text is text, and so is anything whose left side is no field', () => {
-  assert.equal(anyFieldContains('a.b "c"'), '*:~"(?i)a\\\\.b\\\\s+\\"c\\""');
+  assert.equal(anyFieldContains('a.b "c"'), String.raw`*:~"(?i)a\\.b\\s+[\"“”„]c[\"“”„]"`);
   for (const text of [
     'expected status=200, got 503',
     'List<String> cannot be cast',
@@ -177,6 +178,35 @@ test('quoted text is text, and so is anything whose left side is no field', () =
     assert.deepEqual(labels, [`text contains ${text}`, `text does not contain ${text}`]);
   }
   for (const quoted of ['"user=a"', "'user=a'", '“user=a”']) assert.equal(read(quoted), anyFieldContains('user=a'), quoted);
+});
+
+test('straight and typographic quotes are the same search', () => {
+  assert.equal(read("card’s “code” ['x']"), read(`card's "code" [‘x’]`));
+  assert.deepEqual(parseFilter(read('card’s “code” [‘x’]')).parts.map(describeTerm), [`text contains card's "code" ['x']`]);
+});
+
+test('the parts of a text are tried from the most distinctive, and are few', async () => {
+  /** @type {[string, string[]][]} */
+  const cases = [
+    ['#99044172', ['99044172']],
+    ['<ann@example.com>', ['ann@example.com']],
+    ['CUST-48213,', ['CUST-48213']],
+    ['mailto:joann@example.com', ['joann@example.com']],
+    ['203.0.113.7:51234', ['203.0.113.7', '51234']],
+    ['customer CUST-48213', ['CUST-48213']],
+    ['2027-01-10T07:31:16.123456Z ERROR [exec-1] no stock for order 99044172', ['99044172', 'exec-1']],
+    ['(card was declined)', ['card was declined', 'declined', 'card']],
+    ['a1111 b22222 c333333 d4444444 e55555555', ['e55555555', 'd4444444', 'c333333', 'b22222']],
+    ['nowhere', []],
+    ['#1', []],
+  ];
+  for (const [typed, expected] of cases) {
+    /** @type {string[]} */
+    const tried = [];
+    await searchParts(searchedValue(parseTerm(read(typed))), async (part) => (tried.push(part), null));
+    assert.deepEqual(tried, expected, typed);
+  }
+  assert.deepEqual(await searchParts('(card was declined)', async (part) => part), ['card was declined']);
 });
 
 test('whitespace in a text matches any whitespace', () => {

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { openBrowser } from './support/browser.js';
+import { assertAccessible, hold, openBrowser } from './support/browser.js';
 import { send } from './support/otlp.js';
 import { Random } from './support/random.js';
 import { startServer } from './support/server.js';
@@ -86,6 +86,12 @@ before(async () => {
   await send(server.url, [
     ...PICKED.map(({ span }) => span),
     ...deadlocks,
+    request({ failure: "Your card's security code is incorrect", attributes: { 'order.id': 99044172 } }),
+    request({ attributes: { 'order.id': 99044172 }, start: NOW - 30 * HOUR }),
+    request({ attributes: { 'client.address': '203.0.113.7' }, start: NOW - 30 * HOUR }),
+    ...requests(3, { attributes: { contact: 'ann@example.com' } }),
+    ...requests(2, { attributes: { contact: 'joann@example.com' } }),
+    request({ attributes: { contact: 'ann@example.com.au' } }),
     request({ failure: 'no cart for customer.id=55' }),
     request({ failure: 'no cart for customer.id=556' }),
     request({ attributes: { statement: 'SELECT price\n  FROM rates' } }),
@@ -146,6 +152,63 @@ test('a text is found across line breaks, in quotes although it has a known key,
     await removeFilter(page);
     await page.locator('.traces tbody tr').nth(1).waitFor();
   }
+});
+
+test('a text with stray characters leads to its traces at all times, and into Find', async () => {
+  const page = await visit();
+  const press = (/** @type {string} */ name) => page.getByRole('button', { name, exact: true }).click();
+  const announced = (/** @type {string} */ text) => page.locator('.unseen[role=status]').getByText(text, { exact: true }).waitFor();
+  await addFilter(page, 'Your card’s security code is incorrect');
+  await announced('1 trace');
+  await removeFilter(page);
+
+  await addFilter(page, '#99044172');
+  await announced('0 traces');
+  await press('text contains 99044172');
+  await waitForTraces(page, '1 trace');
+  await press('Include them');
+  await waitForTraces(page, '2 traces');
+  await page.getByText('also matches outside').waitFor({ state: 'detached' });
+
+  await page.locator('.traces a.whole').first().click();
+  const find = page.getByRole('textbox', { name: 'Find in this trace' });
+  await page.locator('.find').getByText('1 of 1').waitFor();
+  assert.equal(await find.inputValue(), '99044172');
+  await find.fill('#99044172');
+  await page.locator('.find').getByText('no matches').waitFor();
+  await browser.picture(page, 'find-part');
+  await press('Find 99044172');
+  await page.locator('.find').getByText('1 of 1').waitFor();
+
+  await page.goto(`${server.url}/ui/`);
+  await addFilter(page, '203.0.113.7:51234');
+  await page.getByText('This part matches outside the time range').waitFor();
+  await browser.picture(page, 'explore-part');
+  await press('text contains 203.0.113.7');
+  await waitForTraces(page, '1 trace');
+});
+
+test('the values that contain a text are listed after the traces, and narrow the search', async () => {
+  const page = await visit();
+  const release = await hold(page, /logsql\/matches/);
+  await addFilter(page, 'ann@example.com');
+  await waitForTraces(page, '6 traces');
+  release();
+  const values = page.getByRole('group', { name: 'Matching values' });
+  await values.waitFor();
+  const labels = ['ann@example.com 3 spans', 'joann@example.com 2 spans', 'ann@example.com.au 1 span'];
+  assert.deepEqual(await values.getByRole('button').allTextContents(), labels);
+  assert.doesNotMatch(await values.innerText(), /incomplete/);
+  await browser.picture(page, 'explore-values');
+  await assertAccessible(page);
+  await values.getByRole('button').first().click();
+  await waitForTraces(page, '3 traces');
+  await values.waitFor({ state: 'detached' });
+
+  const json = { values: [{ field: 'span_attr:contact', value: 'ann@example.com', spans: 3 }], truncated: true };
+  await page.route(/logsql\/matches/, (route) => route.fulfill({ json }));
+  await page.goBack();
+  await values.getByText('This list is incomplete').waitFor();
 });
 
 test('Go to looks a key up once', async () => {

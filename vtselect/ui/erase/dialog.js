@@ -7,7 +7,7 @@ import { setChildren, make, loadStyle } from '../shared/dom.js';
 import { allOf } from '../shared/logsql.js';
 import { button, toSentence } from '../shared/notice.js';
 import { eraseRequest } from './api.js';
-import { progressSummary, choiceSummary, confirmationSummary, leftoverWarnings } from './summary.js';
+import { progressSummary, choiceSummary, confirmationSummary, leftoverWarnings, narrowingWarning } from './summary.js';
 import { formFields, labeledField, readForm } from './form.js';
 import { matchedValues, valueFilter } from './values.js';
 
@@ -118,17 +118,18 @@ class EraseDialog {
   /** The server erases nothing unless it finds exactly the counted list again. @param {EraseChoice} choice @param {ErasureEstimate} estimate */
   async #submit(choice, estimate) {
     const params = { ...choice.params, count: String(estimate.count), list: estimate.list };
+    const hadSubmitted = this.#hasSubmitted;
     // From here on the server may execute the request, even if the response is lost.
     this.#hasSubmitted = true;
     try {
-      void this.#pollProgress(await (await this.#post('', params)).json());
+      void this.#pollProgress(await (await this.#post('', params)).json(), choice, estimate);
     } catch (error) {
       if (!(error instanceof ApiError) || error.status < 400 || error.status >= 500) {
         throw new Error(`${toSentence(errorMessage(error))} The erasure request may or may not have been accepted: count again`, {
           cause: error,
         });
       }
-      this.#hasSubmitted = false;
+      this.#hasSubmitted = hadSubmitted;
       // The first step does not know the value, so counting from there would include the others again.
       if (error.status === 409 && choice.narrowed) await this.#count(choice);
       else if (error.status === 409) this.showForm();
@@ -136,16 +137,21 @@ class EraseDialog {
     }
   }
 
-  /** @param {Erasure} erasure */
-  async #pollProgress(erasure) {
+  /** @param {Erasure} erasure @param {EraseChoice} choice @param {ErasureEstimate} estimate */
+  async #pollProgress(erasure, choice, estimate) {
     const status = make('div', { class: 'steps', role: 'status' });
     const close = button('Close', () => this.#element.close());
-    setChildren(this.#body, make('div', { class: 'steps' }, status, make('p', { class: 'row ends' }, close)));
+    const wider = choice.narrowed?.from;
+    const countRest = wider && button('Count the rest', () => void this.#runExclusive(() => this.#count(wider)));
+    const buttons = make('p', { class: 'row ends' }, close);
+    setChildren(this.#body, make('div', { class: 'steps' }, status, narrowingWarning(choice, estimate), buttons));
     close.focus();
     for (let shown = ''; this.#element.open;) {
       // Screen readers announce the status on every update, so skip updates without a change.
       if (shown !== JSON.stringify(erasure)) setChildren(status, progressSummary(erasure));
       shown = JSON.stringify(erasure);
+      // An earlier count could include what is being erased.
+      if (erasure.state === 'done' && countRest) buttons.prepend(countRest);
       if (erasure.state === 'done') return;
       await new Promise((done) => setTimeout(done, POLL_MS));
       try {

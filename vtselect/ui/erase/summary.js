@@ -49,8 +49,9 @@ export function confirmationSummary(counts, key) {
  * @param {EraseChoice} choice
  * @param {ErasureEstimate} counts
  */
-export function choiceSummary({ params, limits, narrowed }, counts) {
-  const remaining = narrowed ? narrowed.count - counts.count : 0;
+export function choiceSummary(choice, counts) {
+  const { params, limits } = choice;
+  const remaining = leftOut(choice, counts);
   return [
     make('p', { class: 'mono subject' }, params['query']),
     limits.length > 0 && make('p', { class: 'warning' }, `Limited to: ${limits.join('; ')}. Other matches are not erased.`),
@@ -61,6 +62,17 @@ export function choiceSummary({ params, limits, narrowed }, counts) {
         `Narrowing leaves out ${describeMatches(remaining, counts.what)}. Count again afterwards to review the rest.`,
       ),
   ];
+}
+
+/** @param {EraseChoice} choice @param {ErasureEstimate} counts */
+const leftOut = ({ narrowed }, counts) => (narrowed ? narrowed.count - counts.count : 0);
+
+/** Repeats in the result what narrowing left out. More may have arrived since the first count. @param {EraseChoice} choice @param {ErasureEstimate} counts */
+export function narrowingWarning(choice, counts) {
+  if (!choice.narrowed) return null;
+  const remaining = leftOut(choice, counts);
+  const amount = remaining > 0 ? `Narrowing left out at least ${describeMatches(remaining, counts.what)}. ` : '';
+  return make('p', { class: 'warning' }, `${amount}Other spellings of the value, and texts that contain it, may remain.`);
 }
 
 /** @param {Erasure} erasure */

@@ -4,17 +4,18 @@ import { queryRows } from '../shared/api.js';
 import { pageUrl, setParams } from '../shared/address.js';
 import { setChildren, make } from '../shared/dom.js';
 import { pluralize } from '../shared/format.js';
-import { latestSpanHint } from '../shared/latest.js';
+import { latestSpanHint, matchTimes, rangeIncluding } from '../shared/latest.js';
 import { allOf } from '../shared/logsql.js';
 import { button, emptyNotice, unreadableNotice } from '../shared/notice.js';
-import { rangeParams, toIso } from '../shared/time.js';
+import { formatDateTime, rangeParams, toIso } from '../shared/time.js';
 import { currentFilter, setFilter } from '../filter/bar.js';
 import { joinTerms } from '../filter/parse.js';
 import { describeTerm } from '../filter/describe.js';
 import { acrossTrace, asText, withSimilarKeys } from '../filter/alternatives.js';
 import { ANY_FIELD } from '../filter/fields.js';
 import { fetchFilterFields } from '../filter/suggest.js';
-import { wordFromRegExp } from '../filter/word.js';
+import { searchParts, searchedValue } from '../filter/searched.js';
+import { textSearchTerm, wordFromRegExp } from '../filter/word.js';
 import { extractIds } from '../frame/ids.js';
 import { SPAN_TYPES, countTraces, describeTraceCount } from './query.js';
 import { sampleTraces } from './span_type.js';
@@ -43,12 +44,19 @@ async function countSpans(logsql, query, signal) {
 /** @param {ExploreQuery} query @param {AbortSignal} signal @param {(...lines: (Child | Child[])[]) => void} show */
 async function explain(query, signal, show) {
   const hidden = await hiddenMatches(query, signal);
-  if (hidden) return show(hidden);
+  if (hidden) {
+    show(hidden);
+    return;
+  }
   const { parts } = currentFilter();
   const [readings, removals] = await Promise.all([otherReadings(parts, query, signal), removalOffers(parts, query, signal)]);
-  show(readings, removals, traceIdHint(parts));
-  // This searches all stored spans, so it comes last.
-  return show(readings, await latestSpanHint(query.typed, signal), removals, traceIdHint(parts));
+  const [partial, latest] = [make('div', {}), make('div', {})];
+  show(readings, latest, partial, removals, traceIdHint(parts));
+  // These search all stored spans, so they come last.
+  await Promise.all([
+    partOffers(parts, query, signal).then((offers) => setChildren(partial, offers)),
+    latestSpanHint(query.typed, signal).then((hint) => setChildren(latest, hint)),
+  ]);
 }
 
 /** What hides the spans that match the filter in this range, if there are any. @param {ExploreQuery} query @param {AbortSignal} signal */
@@ -115,6 +123,32 @@ async function otherReadings(parts, query, signal) {
   const across = acrossTrace(parts);
   const acrossOffer = across && offer(across, 'Search across each trace', 'The conditions match different spans of the same trace');
   return Promise.all([acrossOffer, ...replacements]);
+}
+
+/**
+ * Offers the parts of the last searched text that match, in the time range or else outside it.
+ * @param {FilterTerm[]} parts @param {ExploreQuery} query @param {AbortSignal} signal
+ */
+function partOffers(parts, query, signal) {
+  const index = parts.findLastIndex(searchedValue);
+  const searched = parts[index];
+  return searchParts(searched ? searchedValue(searched) : '', async (text) => {
+    const term = textSearchTerm(text);
+    const terms = parts.with(index, term);
+    /** @param {string} reason @param {import('../shared/address.js').ParamChanges} [range] */
+    const offer = (reason, range) =>
+      make(
+        'p',
+        { class: 'row' },
+        button(describeTerm(term), () => setFilter(terms, undefined, { of: null, ...range })),
+        reason,
+      );
+    const traces = await countTraces(joinTerms(terms), query, signal).catch(() => 0);
+    if (traces > 0) return offer(`This part matches: ${describeTraceCount(traces)}.`);
+    const times = await matchTimes(joinTerms(terms), {}, signal).catch(() => null);
+    if (!times) return null;
+    return offer(`This part matches outside the time range, last at ${formatDateTime(times.last)}.`, rangeIncluding(times, query.range));
+  });
 }
 
 /**

@@ -10,6 +10,9 @@ import { drawAfterPopups } from '../shared/popup.js';
 import { bindRowKeys } from '../shared/rows.js';
 import { announce } from '../shared/toast.js';
 import { formatDateTime, formatZone, toIso } from '../shared/time.js';
+import { currentFilter } from '../filter/bar.js';
+import { editableText } from '../filter/field.js';
+import { searchedText } from '../filter/searched.js';
 import { fieldPicker } from '../filter/field_picker.js';
 import { fieldLabel, formatValue } from '../filter/fields.js';
 import { copyQueryButton } from '../shared/copy_query.js';
@@ -18,6 +21,7 @@ import { emptyState } from './empty_state.js';
 import { countTraces, describeTraceCount, listFilter } from './query.js';
 import { TraceScan } from './scan.js';
 import { ScanPanel } from './scan_panel.js';
+import { otherTimesNote, valuesNote } from './search_notes.js';
 import { PAGE_SIZE, logsQlSearch, matchDuration, traceDuration } from './trace_search.js';
 import { downloadButton } from '../shared/download.js';
 
@@ -37,14 +41,19 @@ const LONG_TRACE_FACTOR = 1.5;
 export function tab(root, signal, onScan) {
   const head = make('div', { class: 'tab-line' });
   const element = make('div', {});
-  setChildren(root, head, element);
+  const notes = { values: make('div', {}), otherTimes: make('div', {}) };
+  setChildren(root, notes.values, notes.otherTimes, head, element);
   bindRowKeys(element, 'a.whole', signal);
   let lifetime = new AbortController();
+  let shownFilter = '';
   return (query) => {
+    // A refresh keeps the notes until it has new ones, so that the rows do not jump.
+    if (query.typed !== shownFilter) for (const note of Object.values(notes)) setChildren(note);
+    shownFilter = query.typed;
     lifetime.abort();
     lifetime = new AbortController();
     const listSignal = AbortSignal.any([signal, lifetime.signal]);
-    const list = new TraceList(head, query, listSignal);
+    const list = new TraceList(head, notes, query, listSignal);
     new ScanPanel(element, list.scan, {
       signal: listSignal,
       draw: (body, { isSlow }) => list.draw(body, isSlow),
@@ -66,12 +75,22 @@ class TraceList {
   #rows = new Map();
   #tableBody = make('tbody', {});
   #total = 0;
+  #hasNotes = false;
   /** @type {AbortController | undefined} */
   #countRequest;
 
-  /** @param {HTMLElement} head @param {ExploreQuery} query @param {AbortSignal} signal */
-  constructor(head, query, signal) {
+  /**
+   * @param {HTMLElement} head
+   * @param {{ values: HTMLElement, otherTimes: HTMLElement }} notes
+   * @param {ExploreQuery} query
+   * @param {AbortSignal} signal
+   */
+  constructor(head, notes, query, signal) {
     this.head = head;
+    this.notes = notes;
+    const search = currentFilter().parts.findLast(searchedText);
+    /** The text for Find in an opened trace. */
+    this.find = search && editableText(search);
     this.query = query;
     this.signal = signal;
     this.options = listOptions(query);
@@ -81,7 +100,9 @@ class TraceList {
   /** @param {HTMLElement} body @param {boolean} isSlow True if the search has to scan */
   draw(body, isSlow) {
     const { traces, isDone, hasAll, partial } = this.scan;
+    if (isDone) announce(partial && traces.length === 0 ? '' : pluralize(traces.length, 'trace'));
     if (traces.length === 0) {
+      for (const note of Object.values(this.notes)) setChildren(note);
       this.#drawHead();
       setChildren(body, isDone && emptyState(this.query, this.signal, partial));
       return;
@@ -92,10 +113,23 @@ class TraceList {
     }
     this.#drawRows(this.options.order === 'newest' ? sortPagesByStart(traces) : traces);
     this.#drawHead();
-    if (isDone) announce(`${traces.length} traces`);
+    if (isDone && !this.#hasNotes) this.#loadNotes();
     // The count would repeat the scan, without progress.
     if (isSlow) this.#countRequest?.abort();
     else if (isDone && !hasAll && !this.#countRequest) void this.#count();
+  }
+
+  /** The notes are requested after the list, so that they do not delay it. */
+  #loadNotes() {
+    this.#hasNotes = true;
+    const { query, signal, notes } = this;
+    const showIn = (/** @type {HTMLElement} */ element) => (/** @type {HTMLElement | null} */ note) =>
+      signal.aborted || setChildren(element, note);
+    void valuesNote(query, signal).then(showIn(notes.values));
+    const listed = this.scan.traces.map((trace) => trace.trace_id);
+    // Only a short list looks like the whole answer.
+    if (this.scan.hasAll) void otherTimesNote(query, listed, signal).then(showIn(notes.otherTimes));
+    else setChildren(notes.otherTimes);
   }
 
   /** Fetches the total separately, so that the list need not wait for it. */
@@ -232,7 +266,7 @@ class TraceList {
           make(
             'a',
             // Without a span, the trace opens at its anomaly.
-            { class: 'whole', href: pageUrl(`trace/${trace.trace_id}`, { span: other?.span_id, from: null }) },
+            { class: 'whole', href: pageUrl(`trace/${trace.trace_id}`, { span: other?.span_id, find: this.find, from: null }) },
             operationLabel(root.service, root.name, { bold: !routed }),
             inner && [
               ' ',

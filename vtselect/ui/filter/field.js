@@ -135,7 +135,7 @@ export class FilterField {
 }
 
 /** What the user would type for the term. The value of a comparison is left out, so that others are suggested. @param {FilterTerm} term */
-function editableText(term) {
+export function editableText(term) {
   const tag = parseTag(term);
   if (!tag) return term.text;
   const { condition, keys, text } = tag;

@@ -1,7 +1,7 @@
 // Converts a search for a text in any field to LogsQL, and back. Pure.
 
 import { ANY_FIELD } from './fields.js';
-import { textPattern } from '../shared/logsql.js';
+import { QUOTE_CLASSES, textPattern } from '../shared/logsql.js';
 import { anyOfTerm, formatCondition, joinTerms, parseFilter, parseTerm } from './parse.js';
 
 /** @typedef {import('./parse.js').Condition} Condition */
@@ -22,7 +22,8 @@ export const anyFieldContains = (text) => formatCondition(textCondition(text));
 
 /** Extracts the text from a regular expression of `textCondition`; '' for any other expression. @param {string} expression */
 export function wordFromRegExp(expression) {
-  const word = expression.slice('(?i)'.length).replace(/\\s\+|\\(.)/g, (_, escaped) => escaped ?? ' ');
+  const straight = QUOTE_CLASSES.reduce((result, quotes) => result.replaceAll(quotes, quotes.charAt(1)), expression);
+  const word = straight.slice('(?i)'.length).replace(/\\s\+|\\(.)/g, (_, escaped) => escaped ?? ' ');
   return textCondition(word).value === expression ? word : '';
 }
 

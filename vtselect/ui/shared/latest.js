@@ -7,14 +7,33 @@ import { make } from './dom.js';
 import { button } from './notice.js';
 import { toIso, parseTime, rangeParams, formatDateTime } from './time.js';
 
-/** @param {string} filter LogsQL @param {AbortSignal} signal */
-export async function latestSpanHint(filter, signal) {
+/** @typedef {{ first: bigint, last: bigint }} MatchTimes */
+
+const SECOND = 1_000_000_000n;
+
+/**
+ * The times of the first and the last matching span, or null if there is none.
+ * @param {string} filter LogsQL @param {import('./api.js').Params} params @param {AbortSignal} signal
+ * @returns {Promise<MatchTimes | null>}
+ */
+export async function matchTimes(filter, params, signal) {
   const {
     rows: [row],
-  } = await queryRows(`${filter} | stats max(_time) last`, {}, { signal, auxiliary: true });
-  const last = parseTime(row?.last ?? '');
-  if (last !== null) {
-    const rangeParams = { range: null, from: toIso(last - 3_600_000_000_000n), to: toIso(last + 1_000_000_000n) };
+  } = await queryRows(`${filter} | stats min(_time) first, max(_time) last`, params, { signal, auxiliary: true });
+  const [first, last] = [parseTime(row?.first ?? ''), parseTime(row?.last ?? '')];
+  return first === null || last === null ? null : { first, last };
+}
+
+/** The URL parameters that extend the range to all matches. @param {MatchTimes} times @param {import('./time.js').TimeRange} range */
+export function rangeIncluding({ first, last }, { from, to }) {
+  return { range: null, from: toIso(first < from ? first - SECOND : from), to: toIso(last < to ? to : last + SECOND) };
+}
+
+/** @param {string} filter LogsQL @param {AbortSignal} signal */
+export async function latestSpanHint(filter, signal) {
+  const last = (await matchTimes(filter, {}, signal))?.last;
+  if (last !== undefined) {
+    const rangeParams = { range: null, from: toIso(last - 3600n * SECOND), to: toIso(last + SECOND) };
     return make(
       'p',
       { class: 'row' },

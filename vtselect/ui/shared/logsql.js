@@ -36,5 +36,15 @@ export const ERROR_PATTERN_PIPES = 'copy "derived:error" as pattern | collapse_n
 /** Escapes a string for a regular expression. @param {string} text */
 export const escapeRegExp = (text) => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
 
-/** A regular expression for a searched text. Any whitespace matches any other, because an input has only one line. @param {string} text */
-export const textPattern = (text) => escapeRegExp(text).replace(/[ \t\n\r\f]+/g, '\\s+');
+/** Editors and chat programs replace straight quotes with typographic ones. Each class begins with the straight one. */
+export const QUOTE_CLASSES = [`['‘’‚]`, '["“”„]'];
+
+/**
+ * A regular expression for a searched text. Any whitespace matches any other, because an input has only one line.
+ * Straight and typographic quotes match each other.
+ * @param {string} text
+ */
+export function textPattern(text) {
+  const pattern = escapeRegExp(text).replace(/[ \t\n\r\f]+/g, '\\s+');
+  return QUOTE_CLASSES.reduce((result, quotes) => result.replace(new RegExp(quotes, 'g'), quotes), pattern);
+}

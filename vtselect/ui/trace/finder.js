@@ -5,11 +5,13 @@ import { icon, make } from '../shared/dom.js';
 import { count } from '../shared/format.js';
 import { keyLookup, lookUpTyped } from '../filter/lookup.js';
 import { joinTerms } from '../filter/parse.js';
+import { searchParts, searchedValue } from '../filter/searched.js';
+import { anyFieldContains } from '../filter/word.js';
 import { locateSpans } from './find.js';
 
 /** @typedef {import('./view.js').TraceView} TraceView */
 /** @typedef {import('./linked.js').LinkedTraces} LinkedTraces */
-/** @typedef {{ isPending: true } | { problem: string } | import('./find.js').LocatedSpans} SearchState */
+/** @typedef {{ isPending: true } | { problem: string } | (import('./find.js').LocatedSpans & { matchingPart?: string })} SearchState */
 
 const DEBOUNCE_MS = 200;
 
@@ -18,9 +20,14 @@ async function findTyped(typed, linked, signal) {
   const find = (/** @type {string} */ filter) => Promise.all(linked.sources.map((source) => source.find(filter, signal)));
   // A file or an archived trace may have keys that no stored span has.
   const hasMatch = async (/** @type {string} */ filter) => (await find(filter)).some(({ spans }) => spans.length > 0);
-  const filter = joinTerms(await lookUpTyped(typed, keyLookup(hasMatch)));
+  const terms = await lookUpTyped(typed, keyLookup(hasMatch));
+  const filter = joinTerms(terms);
   // The rows say "failed", although no field has that word.
-  return find(FAILURE_WORDS.test(typed) ? `${filter} or ${FAILED_FILTER}` : filter);
+  const found = await find(FAILURE_WORDS.test(typed) ? `${filter} or ${FAILED_FILTER}` : filter);
+  if (found.some(({ spans }) => spans.length > 0)) return { found, matchingPart: '' };
+  const matching = async (/** @type {string} */ part) => ((await hasMatch(anyFieldContains(part)).catch(() => false)) ? part : null);
+  const [matchingPart = ''] = await searchParts(terms.map(searchedValue).findLast(Boolean) ?? '', matching);
+  return { found, matchingPart };
 }
 
 /** @param {TraceView} view @param {SearchState} state */
@@ -58,7 +65,13 @@ export function findField(view, options) {
       icon(iconName),
     );
   const steps = [step('up', 'Previous match', -1), step('down', 'Next match', 1)];
-  const element = make('label', { class: 'field find' }, icon('search'), input, status, ...steps);
+  const matchingPart = () => ('spans' in state && state.matchingPart) || '';
+  const findPart = () => {
+    setText(matchingPart());
+    input.focus();
+  };
+  const offer = make('button', { type: 'button', class: 'small act cut', hidden: true, onclick: findPart });
+  const element = make('label', { class: 'field find' }, icon('search'), input, status, offer, ...steps);
   /** @type {AbortController | undefined} */
   let pending;
   let timer = 0;
@@ -87,7 +100,7 @@ export function findField(view, options) {
     view.notify('search');
     timer = window.setTimeout(async () => {
       const result = await findTyped(typed, options.linked, signal).then(
-        (found) => locateSpans(view.model.trace, found),
+        ({ found, matchingPart }) => ({ ...locateSpans(view.model.trace, found), matchingPart }),
         (error) => ({ problem: error instanceof Error ? error.message : String(error) }),
       );
       if (!signal.aborted) show(typed, result);
@@ -120,6 +133,8 @@ export function findField(view, options) {
   view.watch(['model'], () => input.value.trim() && search(0));
   view.watch(['search', 'matches', 'selected'], () => {
     status.textContent = status.title = input.value.trim() && describe(view, state);
+    offer.hidden = matchingPart() === '';
+    offer.textContent = offer.title = matchingPart() && `Find ${matchingPart()}`;
     element.classList.toggle('wrong', 'problem' in state);
     for (const button of steps) button.hidden = view.matches.length === 0;
   });

@@ -4,7 +4,7 @@ import { setParams, getParam, pageUrl, onUrlChange } from '../shared/address.js'
 import { serverInfo } from '../shared/about.js';
 import { fetchJson } from '../shared/api.js';
 import { setChildren, make } from '../shared/dom.js';
-import { duration } from '../shared/format.js';
+import { duration, pluralize } from '../shared/format.js';
 import { currentFile } from '../shared/file.js';
 import { button, loadFailedNotice, notice, unreadableNotice } from '../shared/notice.js';
 import { AsyncPanel } from '../shared/panel.js';
@@ -127,8 +127,8 @@ function show(body, trace, completeness, source, signal) {
   const views = tabs(view);
   const reloadTranscript = source.fromFile ? () => {} : transcriptReader(view, signal);
   const showDetails = () => sidePanel.shut(false);
-  // A trace that is opened by its ID alone starts at its anomaly, unless the user has already begun to navigate.
-  let isUntouched = !['span', 'root', 'find', 'uiFind', 'only', 'zoom', 'hide'].some(getParam);
+  // A trace that is opened by its ID alone, or with the text of a search, starts at its anomaly, unless the user has begun to navigate.
+  let isUntouched = !['span', 'root', 'uiFind', 'only', 'zoom', 'hide'].some(getParam);
   for (const type of ['pointerdown', 'keydown', 'wheel'])
     document.addEventListener(type, () => (isUntouched = false), { signal, once: true, capture: true, passive: true });
   const selectFirstCause = () => {
@@ -209,7 +209,7 @@ function show(body, trace, completeness, source, signal) {
     },
     signal,
   });
-  announce(`Trace with ${view.model.spans} spans`);
+  announce(`Trace with ${pluralize(view.model.spans, 'span')}`);
 }
 
 /** @param {HTMLElement} body @param {string} id @param {() => void} retry */
