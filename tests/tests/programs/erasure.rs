@@ -188,7 +188,8 @@ fn a_time_in_a_filter_is_in_the_zone_of_the_server() {
     let start = now();
     send(&server, 1, start);
     let local_time = format_rfc3339((start + DAY / 12).cast_signed());
-    let filter = format!("_time:[{0}, {0}]", local_time.trim_end_matches('Z'));
+    let second = &local_time[.."2026-01-01T00:00:00".len()];
+    let filter = format!("_time:[{second}, {second}]");
     run_vtctl_ok(&server, &["erase", "spans", "--logsql", &filter, "--count=2", "--yes"]);
 }
 
