@@ -22,6 +22,10 @@ import { listFilter, suggestionScope } from './query.js';
 const TIMEOUT = '10s';
 const MAX_SHOWN_VALUES = 8;
 
+/** Filters whose search outside the range failed. On a large store it runs until the timeout, so a refresh must not repeat it. */
+const unfinishedFilters = new Set();
+const UNFINISHED_NOTE = 'The search outside this time range did not finish. There may be more matches.';
+
 /** @param {import('../shared/dom.js').Child[]} content */
 const note = (...content) => make('p', { class: 'note row' }, content);
 
@@ -81,12 +85,9 @@ function valueButton(filter, places) {
 export async function otherTimesNote(query, listed, signal) {
   if (query.select || !currentFilter().parts.some(searchedValue)) return null;
   const { range } = query;
-  const outside = allOf(
-    suggestionScope(query).query,
-    query.only,
-    `!trace_id:in(${listed.join(',')})`,
-    `!_time:[${toIso(range.from)}, ${toIso(range.to)})`,
-  );
+  const filter = allOf(suggestionScope(query).query, query.only);
+  if (unfinishedFilters.has(filter)) return note(UNFINISHED_NOTE);
+  const outside = allOf(filter, `!trace_id:in(${listed.join(',')})`, `!_time:[${toIso(range.from)}, ${toIso(range.to)})`);
   // A range that ends now gets the newer spans with its next refresh.
   const params = { end: range.last ? toIso(range.from) : null, timeout: TIMEOUT };
   try {
@@ -97,6 +98,7 @@ export async function otherTimesNote(query, listed, signal) {
       button('Include them', () => setParams(rangeIncluding(times, range)), 'quiet act'),
     );
   } catch {
-    return note('The search outside this time range did not finish. There may be more matches.');
+    if (!signal.aborted) unfinishedFilters.add(filter);
+    return note(UNFINISHED_NOTE);
   }
 }

@@ -25,7 +25,8 @@ mod spill;
 mod table_builder;
 
 pub(crate) use arena::bytes_equal;
-pub use cell::{ArenaSlice, BatchCell, CellKind, CellValue};
+pub use crate::rows::CellKind;
+pub use cell::{ArenaSlice, BatchCell, CellValue};
 pub use keys::list_origin_keys;
 pub use origin_cache::OriginCache;
 pub use source::BatchRows;

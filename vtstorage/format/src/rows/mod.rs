@@ -1,6 +1,7 @@
 //! The row interface for queries. Blocks and head batches provide columns in the same form, so filters and aggregates
 //! are implemented only once.
 
+mod cell_kind;
 mod cells;
 mod computed;
 mod key_set;
@@ -9,6 +10,7 @@ mod row_set;
 mod string_list;
 mod superseded;
 
+pub use cell_kind::CellKind;
 pub use cells::{LoadedColumns, LoadedRow, defaults_to_empty_string};
 pub use computed::load_computed;
 pub use key_set::{AttributeKeySet, KeyListing};
@@ -16,7 +18,6 @@ pub use row_set::{RankedRows, RowSet};
 pub use string_list::StringList;
 pub use superseded::{DedupRevision, SupersededRows};
 
-use crate::batch::CellKind;
 use crate::compact_ints::CompactInts;
 use common_model::ids::{SpanId, TenantId, TraceId};
 use common_model::span::Span;
