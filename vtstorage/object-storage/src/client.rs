@@ -181,6 +181,10 @@ impl BucketClient {
 
     /// Reads a piece of an object and verifies its checksum.
     pub(super) async fn get_piece(&self, name: &str, piece: ObjectPiece) -> Result<Bytes, BucketError> {
+        // Object stores reject an empty range.
+        if piece.range().is_empty() {
+            return piece.verify(name, Bytes::new());
+        }
         self.read(name, piece.range(), |bytes| piece.verify(name, bytes)).await
     }
 

@@ -24,8 +24,8 @@ mod spans;
 mod spill;
 mod table_builder;
 
-pub(crate) use arena::bytes_equal;
 pub use crate::rows::CellKind;
+pub(crate) use arena::bytes_equal;
 pub use cell::{ArenaSlice, BatchCell, CellValue};
 pub use keys::list_origin_keys;
 pub use origin_cache::OriginCache;
