@@ -20,8 +20,8 @@ pub enum CaveatReason {
     OmittedData,
     /// Some spans may count more than once.
     DoubleCounting,
-    /// A heuristic suggests that different spans report the same call. Clients see it as [`Self::DoubleCounting`], but
-    /// it fails no query, because it may be wrong.
+    /// Spans or calls may count twice, by a heuristic or after a failover. Clients see it as [`Self::DoubleCounting`],
+    /// but it fails no query, because the result is usually exact.
     SuspectedDuplicates,
     /// The result depends on parts of traces that are not stored, or were not searched for.
     IncompleteTrace,

@@ -68,7 +68,7 @@ async fn assert_exact(fixture: &FanoutFixture, plan: &QueryPlan) {
     let result = collect(&fixture.source, plan.clone(), context.clone()).await.unwrap();
     assert_eq!(describe_any(&result), describe_any(&fixture.expected(plan)), "{plan:?}");
     let caveats = context.caveats().list();
-    let is_double_counting = |reason| reason == CaveatReason::DoubleCounting;
+    let is_double_counting = |reason| reason == CaveatReason::SuspectedDuplicates;
     assert!(!caveats.iter().any(|caveat| is_double_counting(caveat.reason)));
 }
 
@@ -139,7 +139,7 @@ async fn count_has_caveat(fixture: &FanoutFixture) -> bool {
     let caveats = context.caveats().list();
     caveats
         .iter()
-        .any(|caveat| caveat.reason == CaveatReason::DoubleCounting)
+        .any(|caveat| caveat.reason == CaveatReason::SuspectedDuplicates)
 }
 
 /// Returns a cluster with one history entry on nodes 1 and 2. Queries read only node 1, and are not hedged.

@@ -63,7 +63,7 @@ pub(in crate::query::cluster) async fn execute(
         && reads.has_switched_replicas()
     {
         fanout.output.context.caveats().add(
-            CaveatReason::DoubleCounting,
+            CaveatReason::SuspectedDuplicates,
             "this query switched replicas while verification merged repeated spans, which may count twice in it",
         );
     }
@@ -161,7 +161,7 @@ async fn warn_of_more(
     };
     if has_more {
         fanout.output.context.caveats().add(
-            CaveatReason::DoubleCounting,
+            CaveatReason::SuspectedDuplicates,
             "spans from before a placement change were sent again during this query, and may count twice in it",
         );
     }
