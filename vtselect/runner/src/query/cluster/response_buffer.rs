@@ -143,7 +143,9 @@ impl NodeResponseBuffer {
         let is_out_of_memory = reservation.is_none();
         self.bytes += bytes;
         self.parts.push((part, reservation));
-        if is_out_of_memory || self.bytes > self.output.max_buffered_row_bytes {
+        // A buffer that filled the query's memory would leave no room to receive the next part.
+        let share_of_memory = self.output.context.memory_limit() / 8;
+        if is_out_of_memory || self.bytes > self.output.max_buffered_row_bytes.min(share_of_memory) {
             self.forwarded = ForwardingState::Rows(SentRows::new(&self.output.context));
             self.forward_all().await?;
         }
