@@ -146,7 +146,7 @@ test('after a restart, late and long spans appear, no span appears again, and th
   });
   await send(own.url, [span('shop', 'first')]);
   await page.locator('.live').getByText('first').waitFor();
-  // More than the page remembers at least.
+  // More than the minimum that Live remembers.
   await send(
     own.url,
     Array.from({ length: 12_000 }, () => span('shop', 'burst')),
@@ -155,7 +155,7 @@ test('after a restart, late and long spans appear, no span appears again, and th
   await page.locator('.live').getByText('last').waitFor();
   await page.locator('.live tbody tr').evaluateAll((rows) => rows.forEach((row) => row.classList.add('old')));
 
-  // The senders retry before the page reconnects.
+  // The senders retry before Live reconnects.
   const release = await hold(page, '**/logsql/tail');
   await own.stop();
   own = await startServer([QUICK_STOP, `--httpListenAddr=${new URL(own.url).host}`], data);

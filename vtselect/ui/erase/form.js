@@ -65,7 +65,7 @@ export function readForm(subject, form) {
   const query = allOf(subject.filter, ...limits.map(({ filter }) => filter));
   const names = limits.map(({ name }) => name);
   if (data.has('always')) return { params: { ...params, query }, limits: names };
-  // An erasure includes its end, and the page's search does not.
+  // An erasure includes its end, and a search does not.
   const range = rangeParams({ ...subject.range, to: subject.range.to - 1n });
   return { params: { ...params, query, ...range }, limits: [formatRange(subject.range), ...names] };
 }

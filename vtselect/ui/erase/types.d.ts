@@ -6,7 +6,7 @@ export type EraseTarget =
   | {
       /** LogsQL */
       filter: string;
-      /** What the page adds to the filter, besides the time range */
+      /** What Explore adds to the filter, besides the time range */
       limits: EraseLimit[];
       range: TimeRange;
     };

@@ -20,7 +20,7 @@ export function eraseControl(signal) {
 }
 
 /**
- * Keeps all that the page adds apart from the typed filter, so that the dialog can lift it.
+ * Passes Explore's own conditions separately from the typed filter, so that the dialog can remove each of them.
  * @returns {Promise<import('../erase/types.js').EraseTarget>}
  */
 async function listedSpans() {

@@ -7,7 +7,7 @@ import { SPAN_KINDS } from './outline.js';
 /**
  * @typedef {object} LocatedSpans
  * @property {Int32Array} spans
- * @property {number} notShown Number of further matches in spans that the page has not loaded
+ * @property {number} notShown Number of further matches in spans that the browser has not loaded
  * @property {boolean} partial True if some spans could not be searched
  */
 
