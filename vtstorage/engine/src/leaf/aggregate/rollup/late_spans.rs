@@ -8,6 +8,7 @@
 //! The job checks a block only once. So it also searches the epochs outside the extent, and records their blocks as
 //! partners. The rollup is then invalid for any extent that includes them.
 
+use crate::leaf::UnreadPartitions;
 use crate::leaf::aggregate::graph::calls_of_traces;
 use crate::leaf::fanout::map_in_parallel;
 use crate::leaf::fragments::{FragmentSearch, WantedTraces, blocks_per_search, child_distance, with_margin};
@@ -79,6 +80,7 @@ pub(super) fn late_effects(
     };
     rollups.retain(|rollup| rollup.contents.is_some() && rollup.scope.context.is_some());
     rollups.sort_by_cached_key(|rollup| (first_unseen(rollup), rollup.scope.slots.as_ref().map(SlotSet::to_bytes)));
+    let unread = query.distant_search.unread.as_deref();
     let mut effects = LateEffects::new();
     let are_alike = |a: &&Rollup, b: &&Rollup| {
         first_unseen(a) == first_unseen(b) && a.scope.slots == b.scope.slots && a.scope.sampling == b.scope.sampling
@@ -94,6 +96,7 @@ pub(super) fn late_effects(
                 LateSpans::Before(_) => Arc::new(query.with_all_epochs()?),
             },
             query,
+            unread,
             index,
             rollups,
             counted_blocks: blocks_of_all(rollups),
@@ -158,6 +161,8 @@ struct LateSpanCheck<'i> {
     query: Arc<LeafQuery>,
     /// Sees the spans that are searched for.
     searched: Arc<LeafQuery>,
+    /// The cold partitions that neither query sees. With them, a query would fail for traces that are in no rollup.
+    unread: Option<&'i dyn UnreadPartitions>,
     index: &'i RollupIndex,
     rollups: &'i [&'i Rollup],
     counted_blocks: BlockBitmap,
@@ -184,7 +189,10 @@ impl LateSpanCheck<'_> {
             let of_blocks = rollup.scope.blocks.keys();
             let of_rollup = touched.by_block.iter().filter(|(key, _)| of_blocks.contains(*key));
             let of_rollup: Vec<TraceId> = of_rollup.flat_map(|(_, traces)| traces).copied().collect();
-            if is_partner_replaced(self.index, rollup, &new_blocks) || self.are_too_many(rollup, of_rollup.len()) {
+            if is_partner_replaced(self.index, rollup, &new_blocks)
+                || self.are_too_many(rollup, of_rollup.len())
+                || self.have_unread_spans(&of_rollup)
+            {
                 effects.insert(rollup.number, LateEffect::Outdated);
             } else if !of_rollup.is_empty() {
                 correctable.push(*rollup);
@@ -236,6 +244,12 @@ impl LateSpanCheck<'_> {
     fn are_too_many(&self, rollup: &Rollup, late_traces: usize) -> bool {
         let traces = || self.blocks_of(rollup).map(|block| block.summary.traces as usize);
         late_traces > MAX_FEW_LATE_TRACES.get() && late_traces * TRACES_PER_LATE_TRACE > traces().sum()
+    }
+
+    /// A correction would join such traces without their cold spans. A build or a scan reads those.
+    fn have_unread_spans(&self, traces: &[TraceId]) -> bool {
+        let hashes = || Vec::from_iter(traces.iter().map(TraceId::hash));
+        !traces.is_empty() && self.unread.is_some_and(|unread| unread.has_any_trace(&hashes()))
     }
 
     fn blocks_of<'r>(&'r self, rollup: &'r Rollup) -> impl Iterator<Item = &'r Arc<StoredBlock>> {

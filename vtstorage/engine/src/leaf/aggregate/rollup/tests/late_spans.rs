@@ -1,6 +1,9 @@
 //! Rollups of calls after spans of their traces have arrived late.
 
 use super::*;
+use crate::leaf::UnreadPartitions;
+use crate::leaf::aggregate::rollup::late_spans::{LateEffect, LateSpans, late_effects};
+use crate::leaf::aggregate::rollup::validity::valid_rollups;
 
 /// Like [`compare`]. The shortest and the longest duration may be estimates, because calls were removed from cells.
 async fn compare_corrected(engine: &Engine, extent: &Extent) -> u64 {
@@ -169,4 +172,44 @@ async fn a_rollup_that_a_crash_kept_beside_its_corrected_version_is_deleted() {
     let engine = reopen(engine, &dir);
     assert_eq!(call_rollups(&engine), corrected);
     assert!(!path.exists());
+}
+
+/// Cold partitions that have spans of the trace with this number.
+struct ColdTrace(u64);
+
+impl UnreadPartitions for ColdTrace {
+    fn has_span_lasting_until(&self, _: UnixNanos) -> bool {
+        false
+    }
+
+    fn has_any_trace(&self, hashes: &[u64]) -> bool {
+        hashes.contains(&trace_id(self.0).hash())
+    }
+}
+
+#[tokio::test]
+async fn a_rollup_is_not_corrected_without_the_cold_spans_of_a_late_trace() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = reopen(filled_store(dir.path()).await, &dir);
+    let extent = Extent::all(SLOTS);
+    build_rollups(&engine, &extent).await;
+    let (late, unchanged, in_no_rollup) = (11, 12, TRACES.end);
+    write_spans(&engine, &[late, in_no_rollup].map(|number| trace(number)[2].clone())).await;
+    for (cold, is_outdated) in [(late, true), (unchanged, false), (in_no_rollup, false)] {
+        let index = Arc::new(engine.block_finder());
+        let pool = engine.query_pool().clone();
+        let query = LeafQuery::new(graph_plan(), QueryContext::unlimited(), engine.view(), index, pool).unwrap();
+        let mut query = query.restrict(extent.clone(), CorruptionFlag::default());
+        query.max_trace_duration = engine.block_finder().max_trace_duration();
+        query.adjacency = engine.block_finder().adjacency();
+        query.distant_search.unread = Some(Arc::new(ColdTrace(cold)));
+        let store = engine.rollups();
+        let rollups = valid_rollups(&query, store, RollupKind::Calls).unwrap();
+        let rollups = rollups.iter().map(Arc::as_ref).collect();
+        let effects = late_effects(&query, rollups, &store.index(), LateSpans::All).unwrap();
+        assert!(!effects.is_empty());
+        for effect in effects.values() {
+            assert_eq!(matches!(effect, LateEffect::Outdated), is_outdated, "{cold}");
+        }
+    }
 }
