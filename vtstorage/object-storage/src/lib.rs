@@ -20,8 +20,8 @@
 //! | `read` | Queries, their caches and their request limit |
 //! | `write`, `rewrite`, `verify` | Creating runs from a local partition or from other runs, and reading them back |
 //! | `downsample`, `salvage` | Creating runs with only the retained spans, or only the readable data |
-//! | `combine` | Adding imported spans to a partition |
-//! | `merge` | Comparing two versions of a partition after a restore |
+//! | `combine` | Adding imported or restored spans to a partition |
+//! | `merge` | Describing the versions of a partition after a restore |
 //! | `partitions` | Recording the runs of a partition, and garbage collection |
 
 mod address;

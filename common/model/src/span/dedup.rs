@@ -17,7 +17,6 @@ use super::{Span, SpanKind, StatusCode};
 use crate::time::UnixNanos;
 use crate::value::{Attribute, find};
 pub use ending::SpanEnding;
-pub use lossy::for_each_copy_identity;
 pub(crate) use lossy::portable_kind;
 pub(crate) use precision::MICROSECOND;
 use precision::TimePrecision;

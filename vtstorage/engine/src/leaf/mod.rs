@@ -48,7 +48,7 @@ pub use cold::{ColdPartitions, NEEDS_UNREAD_PARTITIONS, UnreadPartitions};
 pub use query::{CorruptionFlag, TraceIndex};
 pub use replication::{
     DigestBuilder, DownsampleRequest, DuplicateSearch, ExportStream, KnownSpans, TenantTraceSet, WalRepairState,
-    downsample_block, identity_hashes, traces_in_block, visit_copy_hashes,
+    downsample_block, identity_hashes, traces_in_block,
 };
 pub use span_counts::{SpanCounter, SpansByTenant};
 pub use vtstorage_format::rollup::RollupKind;

@@ -20,9 +20,9 @@ pub(super) const AZURE_KEYS: &[(&str, &str)] = &[
     ("AZURE_STORAGE_ACCOUNT_KEY", "bWFkZSB1cA=="),
 ];
 
-struct CloudFixture {
-    fixture: BucketFixture,
-    server: MockBucketServer,
+pub(super) struct CloudFixture {
+    pub(super) fixture: BucketFixture,
+    pub(super) server: MockBucketServer,
     flags: Vec<String>,
 }
 
@@ -42,7 +42,7 @@ impl CloudFixture {
         Self { fixture, server, flags }
     }
 
-    async fn s3() -> Self {
+    pub(super) async fn s3() -> Self {
         Self::new("s3://traces/of/vt", S3_KEYS).await
     }
 
@@ -50,7 +50,7 @@ impl CloudFixture {
         self.flags.iter().map(String::as_str).collect()
     }
 
-    fn open(&self, more: &[&str]) -> BucketStore {
+    pub(super) fn open(&self, more: &[&str]) -> BucketStore {
         self.fixture.open(&config(&[&self.flags()[..], more].concat()))
     }
 

@@ -1,11 +1,16 @@
-//! Tests adding imported spans to the runs of a cold partition.
+//! Tests adding imported or restored spans to the runs of a cold partition.
 
+use super::clouds::CloudFixture;
+use super::runs::upload_test_run;
 use super::*;
+use crate::write::RunUploader;
+use common_cluster::SlotSet;
 use common_model::ids::SpanId;
 use common_model::otlp::encode::protobuf;
 use common_model::span::weight::WEIGHT_KEY;
 use common_model::span::{Span, StatusCode};
 use common_model::value::{AttrValue, Attribute};
+use vtstorage_format::batch::{DecodeLimits, SpanBatch};
 
 /// Returns a record that has an attribute with each of `keys`.
 fn record(id: u8, name: &str, seconds: u64, status_code: StatusCode, keys: &[&str]) -> Span {
@@ -107,10 +112,90 @@ async fn neither_a_copy_nor_a_span_of_another_tenant_changes_a_stored_run() {
     let bucket = fixture.open_directory_bucket();
     let records = [record(1, "job", 40, StatusCode::OK, &["stored"])];
     let existing = [upload(&bucket, TenantId(0), &records, 1).await];
-    for (tenant, new_spans) in [(TenantId(0), 0), (TenantId(5), 1)] {
+    for (tenant, new_runs) in [(TenantId(0), 0), (TenantId(5), 1)] {
         let added = upload(&bucket, tenant, &records, 2).await;
+        let files = fixture.files("bucket");
         let combined = bucket.combine(&existing, &added, &writer(3)).await.unwrap();
         assert_eq!(combined.existing, existing);
-        assert_eq!(combined.added.map(|run| run.spans), [new_spans, 0]);
+        assert_eq!(combined.added, vec![added; new_runs]);
+        assert_eq!(fixture.files("bucket"), files, "a restored store may not write yet");
     }
+}
+
+#[tokio::test]
+async fn lossy_copies_add_nothing_and_are_replaced_by_their_originals() {
+    let fixture = BucketFixture::new();
+    let bucket = fixture.open_directory_bucket();
+    let precise = spans_on(TODAY, 0, 8).map(|span| TestSpan {
+        start: UnixNanos(span.start.0 + 789),
+        ..span
+    });
+    fixture.store(TenantId(0), "shop", precise).await;
+    let originals = fixture.write(&bucket, TODAY, 1).await;
+    let importer = BucketFixture::new();
+    importer.store(TenantId(0), "shop", spans_on(TODAY, 0, 11)).await;
+    let copies = importer.write(&bucket, TODAY, 2).await;
+    for (existing, added, expected) in [(&originals, &copies, [8, 3]), (&copies, &originals, [3, 8])] {
+        let existing = std::slice::from_ref(existing);
+        let combined = bucket.combine(existing, added, &writer(3)).await.unwrap();
+        let runs = combined.existing.iter().chain(&combined.added);
+        assert_eq!(Vec::from_iter(runs.map(|run| run.spans)), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_run_has_a_local_span_only_if_the_local_record_adds_nothing() {
+    let (unset, ok, error) = (StatusCode::UNSET, StatusCode::OK, StatusCode::ERROR);
+    let fixture = BucketFixture::new();
+    let bucket = fixture.open_directory_bucket();
+    let runs = [upload(&bucket, TenantId(0), &[record(1, "job", 40, ok, &["a", "b"])], 1).await];
+    for (local, expected) in [
+        (record(1, "job", 40, ok, &["a", "b"]), true),
+        (record(1, "job", 0, unset, &["a"]), true),
+        (record(1, "job", 40, ok, &["a", "c"]), false),
+        (record(1, "job", 40, error, &["a", "b"]), false),
+        (record(1, "job", 90, ok, &["a", "b"]), false),
+        (record(2, "job", 40, ok, &["a", "b"]), false),
+    ] {
+        let restored = BucketFixture::new();
+        testing::write_spans(&restored.engine, std::slice::from_ref(&local)).await;
+        let has_span = bucket.has_local_spans(&restored.engine, TODAY, Extent::all(SLOTS), &runs);
+        assert_eq!(has_span.await.unwrap(), expected, "{local:?}");
+    }
+}
+
+#[tokio::test]
+async fn an_import_in_another_order_is_not_read_once_per_step() {
+    const BLOCKS: u64 = 64;
+    let cloud = CloudFixture::s3().await;
+    let mut bucket = cloud.open(&[]);
+    bucket.sizes.block_rows = BLOCKS as usize;
+    let existing = [upload_test_run(&bucket, 1, BLOCKS, BLOCKS).await];
+    // Each added block has one span of each existing block, and a new one.
+    let added = bucket.run_job(|worker| {
+        let mut upload = RunUploader::new(worker, writer(2), TODAY);
+        for block in 0..BLOCKS {
+            let rows = (0..=BLOCKS).flat_map(|row| spans(row * BLOCKS + block, 1, 1));
+            let batch = SpanBatch::decode(TenantId(0), COLD_EPOCH, message("shop", rows), DecodeLimits::default())?;
+            upload.add_rows(batch)?;
+        }
+        upload.flush_object()?;
+        let mut block_bytes = 0;
+        worker.read_back(TODAY, &upload.objects[0], |batch| block_bytes = batch.memory_bytes())?;
+        Ok((upload.finish(SLOTS, SlotSet::all(SLOTS))?, block_bytes))
+    });
+    let (added, block_bytes) = added.await.unwrap();
+    // This makes about one step per existing block.
+    bucket.sizes.merge_step_bytes = 2 * block_bytes;
+    let files = cloud.fixture.files("bucket").len();
+    cloud.server.lock().requests = 0;
+
+    let combined = bucket.combine(&existing, &added, &writer(3)).await.unwrap();
+    assert_eq!(combined.existing, existing);
+    assert_eq!(Vec::from_iter(combined.added.iter().map(|run| run.spans)), [BLOCKS]);
+    // Reading a block takes at least two requests, so reading all of them in each step would take over 8,000.
+    let requests = cloud.server.lock().requests;
+    assert!(requests < 6_000, "{requests}");
+    let new_files = cloud.fixture.files("bucket").len() - files;
+    assert_eq!(new_files, 2, "only the object and the manifest of the new spans remain");
 }

@@ -5,7 +5,6 @@ use crate::format::{RunManifest, decode_partition_record, encode_partition_recor
 use crate::write::RunUploader;
 use common_cluster::{ErasureId, NodeResponsePart, Slot, SlotSet};
 use common_model::erasure::{AttributeOwner, ErasureList, ErasureTarget, ListedSpan};
-use common_model::span::{Span, StatusCode};
 use common_plan::query::{AttrLevel, CatalogQuery};
 use common_testing::golden;
 use std::collections::BTreeMap;
@@ -54,64 +53,6 @@ async fn run_digests_match_the_store_and_queries_read_only_requested_slots() {
         other => panic!("{other:?}"),
     });
     assert_eq!(rows.sum::<usize>(), expected);
-}
-
-#[tokio::test]
-async fn subtracting_a_run_also_removes_its_lossy_copies() {
-    let fixture = BucketFixture::new();
-    let bucket = fixture.open_directory_bucket();
-    let precise = spans_on(TODAY, 0, 8).map(|span| TestSpan {
-        start: UnixNanos(span.start.0 + 789),
-        ..span
-    });
-    fixture.store(TenantId(0), "shop", precise).await;
-    let originals = fixture.write(&bucket, TODAY, 1).await;
-    let importer = BucketFixture::new();
-    importer.store(TenantId(0), "shop", spans_on(TODAY, 0, 11)).await;
-    let copies = importer.write(&bucket, TODAY, 2).await;
-    for (run, other, remaining) in [(&copies, &originals, 3), (&originals, &copies, 8)] {
-        let rest = bucket.subtract(run, std::slice::from_ref(other), &writer(3)).await;
-        assert_eq!(rest.unwrap().unwrap().spans, remaining);
-    }
-}
-
-#[tokio::test]
-async fn subtracting_a_run_keeps_failures_and_other_finished_spans() {
-    let fixture = BucketFixture::new();
-    let bucket = fixture.open_directory_bucket();
-    let mut runs = Vec::new();
-    for (generation, status_code, seconds) in [
-        (1, StatusCode::ERROR, 40),
-        (2, StatusCode::OK, 40),
-        (3, StatusCode::OK, 90),
-    ] {
-        let span = Span {
-            trace_id: trace_id(0),
-            span_id: common_model::ids::SpanId([1; 8]),
-            start: TODAY.start(),
-            end: TODAY.start().saturating_add(std::time::Duration::from_secs(seconds)),
-            status_code,
-            ..Span::default()
-        };
-        let batch = BatchWrite {
-            tenant: TenantId(0),
-            request_id: RequestId(1),
-            otlp: common_model::otlp::encode::protobuf(&[span]).into(),
-        };
-        let source = BucketFixture::new();
-        source.engine.write(batch).await.unwrap();
-        runs.push(source.write(&bucket, TODAY, generation).await);
-    }
-    let (failed, passed) = runs.split_at(1);
-    assert!(bucket.subtract(&failed[0], passed, &writer(4)).await.unwrap().is_some());
-    assert!(bucket.subtract(&passed[0], failed, &writer(4)).await.unwrap().is_none());
-    assert!(
-        bucket
-            .subtract(&runs[2], &runs[..2], &writer(4))
-            .await
-            .unwrap()
-            .is_some()
-    );
 }
 
 #[tokio::test]

@@ -169,11 +169,11 @@ impl RewriteJob<'_> {
         Ok(PartitionContents { runs, sampling })
     }
 
-    /// Returns one version unchanged, plus the spans of the other version that it lacks.
+    /// Adds one version to the other, and merges the records of spans that both have.
     ///
-    /// A full variant never loses spans to a downsampled one, because a sampled span would then represent other spans
-    /// that are also present. Such a mixture counts as a full variant, so the retention rules still downsample it; its
-    /// sampled spans keep their weights. If both are of the same kind, the smaller version is rewritten.
+    /// A downsampled variant is added to a full one. Such a mixture counts as a full variant, so the retention rules
+    /// still downsample it; the spans that only the sample has keep their weights. If both are of the same kind, the
+    /// smaller version is added, which needs less memory.
     async fn union(
         &self,
         day: Date,
@@ -189,16 +189,9 @@ impl RewriteJob<'_> {
         } else {
             (foreign, local)
         };
-        let kept_runs: Vec<RunDescriptor> = kept.runs.iter().map(|run| to_stored_run(day, run)).collect();
-        let mut rest = Vec::new();
-        for run in &other.runs {
-            let remainder = self
-                .bucket
-                .subtract(&to_stored_run(day, run), &kept_runs, &self.writer)
-                .await?;
-            rest.extend(remainder.map(|remainder| to_cold_run(remainder, run.slots.clone())));
+        for run in other.runs {
+            kept.runs = Box::pin(self.add_run(day, kept.runs, run)).await?;
         }
-        kept.runs.extend(rest);
         Ok(kept)
     }
 }

@@ -20,25 +20,35 @@ impl RewriteJob<'_> {
                 tracing::warn!(%day, spans = run.spans, "skipping imported spans that a predecessor has deleted");
                 continue;
             }
-            let (disjoint, overlapping): (Vec<ColdRun>, Vec<ColdRun>) = std::mem::take(&mut partition.runs)
-                .into_iter()
-                .partition(|existing| existing.slots.intersection(&run.slots).is_empty());
-            partition.runs = disjoint;
-            partition.runs.extend(self.add_run(day, overlapping, run).await?);
+            partition.runs = self.add_run(day, std::mem::take(&mut partition.runs), run).await?;
         }
         Ok(())
     }
 
-    /// Returns runs that have each span of `existing` and `added` once.
-    async fn add_run(&self, day: Date, existing: Vec<ColdRun>, added: ColdRun) -> Result<Vec<ColdRun>, TieringError> {
-        let existing_stored: Vec<RunDescriptor> = existing.iter().map(|run| to_stored_run(day, run)).collect();
+    /// Returns runs that have each span of `existing` and `added` once. The existing runs keep their order.
+    pub(super) async fn add_run(
+        &self,
+        day: Date,
+        existing: Vec<ColdRun>,
+        added: ColdRun,
+    ) -> Result<Vec<ColdRun>, TieringError> {
+        let overlaps = |run: &ColdRun| !run.slots.intersection(&added.slots).is_empty();
+        let overlapping = existing.iter().filter(|run| overlaps(run));
+        let overlapping: Vec<RunDescriptor> = overlapping.map(|run| to_stored_run(day, run)).collect();
         let combined = self
             .bucket
-            .combine(&existing_stored, &to_stored_run(day, &added), &self.writer)
+            .combine(&overlapping, &to_stored_run(day, &added), &self.writer)
             .await?;
-        let remainders = combined.existing.into_iter().zip(existing);
-        let mut runs: Vec<ColdRun> = remainders.map(|(rest, run)| to_cold_run(rest, run.slots)).collect();
-        runs.extend(combined.added.map(|run| to_cold_run(run, added.slots.clone())));
+        let mut runs = existing;
+        for (run, rest) in runs.iter_mut().filter(|run| overlaps(run)).zip(combined.existing) {
+            *run = to_cold_run(rest, run.slots.clone());
+        }
+        runs.extend(
+            combined
+                .added
+                .into_iter()
+                .map(|run| to_cold_run(run, added.slots.clone())),
+        );
         runs.retain(|run| run.spans > 0);
         Ok(runs)
     }

@@ -122,7 +122,7 @@ impl TieringService {
     }
 
     /// Returns all runs of the predecessor's version of a partition, in place of an upload of `slots`. Fails with
-    /// [`BucketError::ReadOnly`] if that version lacks a local span of these slots, or has an erased one.
+    /// [`BucketError::ReadOnly`] if that version lacks local data of these slots, or has an erased span.
     pub(super) async fn runs_of_predecessor(
         &self,
         bucket: &BucketStore,

@@ -47,28 +47,6 @@ pub(super) fn is_copy(copy: &Span, span: &Span) -> bool {
     kinds_fit && is_close && names_fit(&copy.name, &span.name)
 }
 
-/// Calls `visit` with each other kind, start and name that a span may have in a format with microseconds. This is for
-/// comparisons that have only hashes of identities.
-pub fn for_each_copy_identity(kind: SpanKind, start: u64, name: &str, mut visit: impl FnMut(SpanKind, u64, &str)) {
-    fn distinct<T: PartialEq>(one: T, other: T) -> impl Iterator<Item = T> {
-        (other != one).then_some(other).into_iter().chain([one])
-    }
-    let lowercase = name.to_lowercase();
-    let truncated = start - start % MICROSECOND;
-    for copy_start in distinct(
-        truncated,
-        start.checked_next_multiple_of(MICROSECOND).unwrap_or(truncated),
-    ) {
-        for copy_kind in distinct(kind, portable_kind(kind)) {
-            for copy_name in distinct(name, lowercase.as_str()) {
-                if (copy_kind, copy_start, copy_name) != (kind, start, name) {
-                    visit(copy_kind, copy_start, copy_name);
-                }
-            }
-        }
-    }
-}
-
 /// True if the duration of `copy` may be that of `span`, rounded.
 pub(super) fn has_rounded_duration(copy: &Span, span: &Span) -> bool {
     copy.duration_nanos().abs_diff(span.duration_nanos()) < TimePrecision::from_span(copy).duration_error()

@@ -3,8 +3,7 @@
 
 use crate::store::{StepFilter, StoreView};
 use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
-use common_model::span::dedup::for_each_copy_identity;
-use common_model::span::{SpanKind, StatusCode, duration_nanos};
+use common_model::span::{StatusCode, duration_nanos};
 use common_plan::query::{Column, SpanField};
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::batch::{SpanBatch, SpanRow};
@@ -163,58 +162,15 @@ pub fn identity_hashes(batch: &SpanBatch) -> Vec<u64> {
     hashes
 }
 
-/// Durations are compared in milliseconds, because other formats round them.
-fn duration_millis(row: &SpanRow) -> u64 {
-    duration_nanos(row.start, row.end).div_ceil(1_000_000)
-}
-
-fn ending_seed(millis: u64, has_failed: bool) -> u64 {
-    millis << 1 | u64::from(has_failed)
-}
-
 /// A record without a status may be unfinished, so its duration does not identify it.
 fn own_seed(row: &SpanRow) -> u64 {
     let millis = if row.status == StatusCode::UNSET.0 {
         0
     } else {
-        duration_millis(row)
+        // Other formats round durations.
+        duration_nanos(row.start, row.end).div_ceil(1_000_000)
     };
-    ending_seed(millis, row.status == StatusCode::ERROR.0)
-}
-
-/// Returns the seeds of the records that a row replaces: unfinished ones, and those with about its duration. Only a
-/// failed row replaces failed ones.
-fn replaced_seeds(row: &SpanRow) -> impl Iterator<Item = u64> + use<> {
-    let millis = duration_millis(row);
-    let has_failed = row.status == StatusCode::ERROR.0;
-    [0, millis.saturating_sub(1), millis, millis + 1]
-        .into_iter()
-        .flat_map(move |millis| {
-            std::iter::once(ending_seed(millis, false)).chain(has_failed.then(|| ending_seed(millis, true)))
-        })
-}
-
-/// Calls `visit` with the identity hashes of the records that a row replaces: itself and its copies in a format with
-/// microseconds, also from before it finished.
-pub fn visit_copy_hashes(batch: &SpanBatch, row: usize, mut visit: impl FnMut(u64)) {
-    let Some(span) = batch.rows.get(row) else { return };
-    let mut identities = SpanIdentityVisitor::new(|_, identity| {
-        replaced_seeds(span).for_each(|seed| visit(xxh3_64_with_seed(identity, seed)));
-    });
-    identities.visit_row(batch, row);
-    let name = String::from_utf8_lossy(batch.bytes(span.name));
-    for_each_copy_identity(SpanKind(span.kind), span.start, &name, |kind, start, name| {
-        identities.visit(&SpanIdentityFields {
-            is_downsampled: batch.epoch.is_downsampled(),
-            tenant: batch.tenant,
-            trace: span.trace_id,
-            span: span.span_id,
-            kind: kind.0,
-            start,
-            name: name.as_bytes(),
-            duration: duration_nanos(span.start, span.end),
-        });
-    });
+    millis << 1 | u64::from(row.status == StatusCode::ERROR.0)
 }
 
 /// Reads the values of a loaded column in ascending row order.

@@ -20,6 +20,6 @@ pub use digest::DigestBuilder;
 pub use downsample::{DownsampleRequest, TenantTraceSet, downsample_block, traces_in_block};
 pub use duplicates::DuplicateSearch;
 pub use export::ExportStream;
-pub use identity::{identity_hashes, visit_copy_hashes};
+pub use identity::identity_hashes;
 pub use repair::KnownSpans;
 pub use wal_repair::WalRepairState;

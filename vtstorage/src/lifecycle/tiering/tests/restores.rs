@@ -4,6 +4,7 @@
 use super::unreadable::search;
 use super::*;
 use common_cluster::FolderOwnership;
+use common_model::value::Attribute;
 
 /// Copies the data directory of a closed store.
 fn clone_volume(root: &Path, from: &str, to: &str) {
@@ -149,6 +150,43 @@ async fn restored_store_merges_backup_bucket_and_late_spans_without_duplicates()
     store
         .run_until(async |store| store.downsampled_days() == DUE_DAYS)
         .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn adoption_merges_the_records_that_both_stores_have_of_a_span() {
+    let root = tempfile::tempdir().unwrap();
+    let with_attribute = |key: &str| Span {
+        attributes: vec![Attribute::new(key, "yes")],
+        ..span(0, 0)
+    };
+    let predecessor = open(root.path(), "store").await;
+    predecessor.write_matching(|_, _| true).await;
+    let bucket = predecessor.service.bucket.clone().unwrap();
+    predecessor.engine.maintain().await.unwrap();
+    predecessor.service.ensure_folder(&bucket, &mut None).await.unwrap();
+    predecessor.close().await;
+    back_up(root.path(), "store", "restored");
+    let mut predecessor = open(root.path(), "store").await;
+    predecessor.write(TENANTS[0], protobuf(&[with_attribute("cold")])).await;
+    let has_moved = async |store: &TieringFixture| store.engine.cold_partitions().first_day_on_disk == NEWEST_MOVED;
+    predecessor.recover_until(has_moved).await;
+    predecessor.close().await;
+
+    let mut store = open(root.path(), "restored").await;
+    store.write(TENANTS[0], protobuf(&[with_attribute("restored")])).await;
+    store.run_round().await.unwrap();
+    store.take_over().await;
+    store.recover_until(has_moved).await;
+    store.assert_visible_spans().await;
+    let lookup = QueryPlan::traces_by_id(TENANTS[0], vec![trace_id(0)]);
+    let mut results = store.service.query(lookup, QueryContext::unlimited()).await.unwrap();
+    let mut keys = BTreeSet::new();
+    while let Some(QueryResult::Traces { found, .. }) = results.try_next().await.unwrap() {
+        let spans = found.iter().flat_map(|found| &found.trace.spans);
+        let attributes = spans.flat_map(|span| &span.attributes);
+        keys.extend(attributes.map(|attribute| attribute.key.to_string()));
+    }
+    assert_eq!(Vec::from_iter(keys), ["cold", "restored"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
