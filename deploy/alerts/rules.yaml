@@ -479,6 +479,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot compute or send span metrics. Check its log."
           runbook: docs/runbooks.md#vtremotewritefailing
+      - alert: VtRemoteWriteMissesCalls
+        expr: increase(vt_remote_write_truncated_traces_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The service graph metrics of {{ $labels.instance }} lack calls of a trace that is too large. Its log names the trace."
+          runbook: docs/runbooks.md#vtremotewritemissescalls
       - alert: VtSeveralClusters
         expr: vt_unused_clusters > 0
         for: 5m

@@ -753,3 +753,18 @@ tests:
               summary: "vt cannot query the member eu. Run vtctl status on a select node for the cause."
               runbook: docs/runbooks.md#vtfederationmemberdown
       - {eval_time: 15m, alertname: VtFederationMemberDown, exp_alerts: []}
+
+  - name: a single trace that is too large for remote write alerts
+    interval: 1m
+    input_series:
+      - {series: 'vt_remote_write_truncated_traces_total{job="vt",instance="q1"}', values: '0x4 1x80'}
+      - {series: 'vt_remote_write_truncated_traces_total{job="vt",instance="q2"}', values: '0x85'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: VtRemoteWriteMissesCalls
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: q1}
+            exp_annotations:
+              summary: "The service graph metrics of q1 lack calls of a trace that is too large. Its log names the trace."
+              runbook: docs/runbooks.md#vtremotewritemissescalls
+      - {eval_time: 80m, alertname: VtRemoteWriteMissesCalls, exp_alerts: []}

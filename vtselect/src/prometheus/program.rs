@@ -15,6 +15,8 @@ pub(super) struct PromqlProgram {
     pub(super) selections: Vec<MetricSelection>,
     /// True if `root` contains a [`CounterExpr`].
     pub(super) has_counters: bool,
+    /// True if `root` contains an [`OverTimeExpr`].
+    pub(super) has_subqueries: bool,
     pub(super) warnings: BTreeSet<&'static str>,
 }
 

@@ -1,5 +1,7 @@
 //! The query session of a request. It turns selections into plans, runs them, and turns their results into series.
 
+mod joint;
+
 use super::PrometheusApi;
 use super::error::PromApiError;
 use super::eval::{CounterOrigin, ORIGIN_WARNING, PromqlValue, evaluate};
@@ -395,13 +397,23 @@ impl PromqlSession {
         program: PromqlProgram,
         steps: EvalSteps,
     ) -> Result<PromqlValue, PromApiError> {
+        let selected = self.select_all(program.selections.clone()).await?;
+        self.evaluate_program(program, selected, steps).await
+    }
+
+    /// Evaluates a program over the series of its selections.
+    async fn evaluate_program(
+        &self,
+        program: PromqlProgram,
+        selected: Vec<Vec<PromqlSeries>>,
+        steps: EvalSteps,
+    ) -> Result<PromqlValue, PromApiError> {
         let PromqlProgram {
             root,
-            selections,
             has_counters,
             warnings,
+            ..
         } = program;
-        let selected = self.select_all(selections).await?;
         let evaluation = self.session.run_on_pool(move |context| {
             let evaluate_from = |origin| evaluate(&root, &selected, origin, &steps, context);
             let value = evaluate_from(CounterOrigin::Actual)?;

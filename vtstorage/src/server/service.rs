@@ -23,9 +23,9 @@ use common_server::rpc::proto::{
     HintsForResponse, MarkRequest, MarkResponse, PullRequest, QueryRequest, SnapshotRequest, StateFrame, WriteFrame,
 };
 use common_server::rpc::{
-    MAX_MESSAGE_BYTES, MAX_STATE_MESSAGE_BYTES, NodeCredentials, NodeHandshake, RELAY_GENERATION, downsampling_calls,
-    erase_frames, lease_from_proto, lease_to_proto, messages, pull_frames, state_frame, status, tenant_usage_to_proto,
-    with_auth,
+    MAX_MESSAGE_BYTES, MAX_STATE_MESSAGE_BYTES, NodeCredentials, NodeHandshake, RELAY_GENERATION, checkpoint_frames,
+    downsampling_calls, erase_frames, lease_from_proto, lease_to_proto, messages, pull_frames, state_frame, status,
+    tenant_usage_to_proto, with_auth,
 };
 use common_server::running_queries::{QueryCaller, RunningQueries};
 use futures::stream::{self, BoxStream, StreamExt as _};
@@ -278,25 +278,17 @@ impl Storage for StorageService {
         &self,
         request: Request<Streaming<proto::CheckpointFrame>>,
     ) -> Result<Response<Done>, Status> {
-        let mut frames = request.into_inner();
-        let mut checkpoint = Vec::new();
-        while let Some(frame) = frames.message().await? {
-            checkpoint.extend_from_slice(&frame.data);
-            // It must fit into one response, together with the framing.
-            if checkpoint.len() > MAX_STATE_MESSAGE_BYTES - MAX_MESSAGE_BYTES {
-                return Err(Status::invalid_argument("the checkpoint has too many series"));
-            }
-            if !frame.has_more {
-                let stored = self.node.store_checkpoint(checkpoint.into()).await;
-                return stored.map(|()| Response::new(Done {})).map_err(write_status);
-            }
-        }
-        Err(Status::invalid_argument("the checkpoint is incomplete"))
+        let checkpoint = checkpoint_frames::assemble(request.into_inner()).await?;
+        let stored = self.node.store_checkpoint(checkpoint).await;
+        stored.map(|()| Response::new(Done {})).map_err(write_status)
     }
 
-    async fn load_checkpoint(&self, _: Request<Done>) -> Result<Response<proto::CheckpointFrame>, Status> {
-        let data = self.node.load_checkpoint().await.map_err(write_status)?;
-        Ok(Response::new(proto::CheckpointFrame { data, has_more: false }))
+    type LoadCheckpointStream = BoxStream<'static, Result<proto::CheckpointFrame, Status>>;
+
+    async fn load_checkpoint(&self, _: Request<Done>) -> Result<Response<Self::LoadCheckpointStream>, Status> {
+        let checkpoint = self.node.load_checkpoint().await.map_err(write_status)?;
+        let frames = checkpoint_frames::frames(checkpoint);
+        Ok(Response::new(stream::iter(frames).map(Ok).boxed()))
     }
 
     async fn revoke_sessions(&self, request: Request<proto::SessionRevocations>) -> Result<Response<Done>, Status> {

@@ -7,6 +7,7 @@
 //! same messages.
 
 mod channel;
+pub mod checkpoint_frames;
 mod cluster_check;
 mod config;
 mod connection;

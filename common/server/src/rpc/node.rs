@@ -13,9 +13,7 @@ use super::result_frames::{ReceivedResultItem, ResultAssembler};
 use super::state::{lease_from_proto, lease_to_proto};
 use super::tenant_messages::tenant_usage_from_proto;
 use super::write_stream::WriteStreamClient;
-use super::{
-    MAX_FRAME_PAYLOAD_BYTES, MAX_MESSAGE_BYTES, MAX_STATE_MESSAGE_BYTES, messages, proto, status, write_frames,
-};
+use super::{MAX_MESSAGE_BYTES, MAX_STATE_MESSAGE_BYTES, checkpoint_frames, messages, proto, status, write_frames};
 use bytes::Bytes;
 use common_cluster::{
     ClusterId, ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice, NodeId,
@@ -381,13 +379,8 @@ impl StorageNode for StorageNodeClient {
         to_write_result(response).map(lease_from_proto)
     }
 
-    async fn store_checkpoint(&self, mut checkpoint: Bytes) -> Result<(), WriteError> {
-        let mut frames = Vec::new();
-        while !checkpoint.is_empty() {
-            let data = checkpoint.split_to(checkpoint.len().min(MAX_FRAME_PAYLOAD_BYTES));
-            let has_more = !checkpoint.is_empty();
-            frames.push(proto::CheckpointFrame { data, has_more });
-        }
+    async fn store_checkpoint(&self, checkpoint: Bytes) -> Result<(), WriteError> {
+        let frames = checkpoint_frames::frames(checkpoint);
         match self.client.clone().store_checkpoint(stream::iter(frames)).await {
             // Release 0.7.0 keeps no checkpoint.
             Err(status) if status.code() == Code::Unimplemented => Ok(()),
@@ -396,11 +389,12 @@ impl StorageNode for StorageNodeClient {
     }
 
     async fn load_checkpoint(&self) -> Result<Bytes, WriteError> {
-        let mut client = self.client.clone().max_decoding_message_size(MAX_STATE_MESSAGE_BYTES);
-        match client.load_checkpoint(proto::Done {}).await {
-            Err(status) if status.code() == Code::Unimplemented => Ok(Bytes::new()),
-            response => Ok(to_write_result(response)?.data),
-        }
+        let frames = match self.client.clone().load_checkpoint(proto::Done {}).await {
+            Err(status) if status.code() == Code::Unimplemented => return Ok(Bytes::new()),
+            response => to_write_result(response)?,
+        };
+        let checkpoint = checkpoint_frames::assemble(frames).await;
+        checkpoint.map_err(|status| status::to_write_error(&status))
     }
 
     async fn revoke_sessions(&self, revocations: SessionRevocations) -> Result<(), WriteError> {

@@ -97,6 +97,7 @@ pub(super) fn lower_with_end(query: &Expr, steps: EvalSteps, end: UnixNanos) -> 
         node_count: 0,
         counters: CounterUsage::default(),
         has_counters: false,
+        has_subqueries: false,
         histogram_part: None,
         names: SelectedNames::default(),
         is_summed: false,
@@ -111,6 +112,7 @@ pub(super) fn lower_with_end(query: &Expr, steps: EvalSteps, end: UnixNanos) -> 
         root,
         selections: lowering.selections,
         has_counters: lowering.has_counters,
+        has_subqueries: lowering.has_subqueries,
         warnings: lowering.warnings,
     })
 }
@@ -131,6 +133,7 @@ struct PromqlLowering {
     node_count: usize,
     counters: CounterUsage,
     has_counters: bool,
+    has_subqueries: bool,
     /// The part of native histograms that the current subexpression computes.
     histogram_part: Option<HistogramPart>,
     /// The span metrics that the current operand has selected so far.

@@ -193,13 +193,14 @@ impl PromqlLowering {
         })
     }
 
-    /// Returns the steps from `first` to the end of the last window.
+    /// Registers a subquery, and returns its steps from `first` to the end of the last window.
     pub(super) fn subquery_steps(
-        &self,
+        &mut self,
         first: u64,
         step: u64,
         windows: &SlidingWindows,
     ) -> Result<EvalSteps, PromApiError> {
+        self.has_subqueries = true;
         let additional_steps = windows.last_end().0.saturating_sub(first) / step;
         if additional_steps >= MAX_SUBQUERY_STEPS {
             return Err(PromApiError::bad_request(format!(

@@ -8,14 +8,13 @@ use common_cluster::{ClusterView, StorageNode};
 use common_plan::contract::WriteError;
 use common_server::checkpoint_file::CheckpointFile;
 use futures::future::join_all;
-use metrics::counter;
 use std::io::{self, Read as _};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Timeout of a request to a storage node.
-const RPC_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout of a request to a storage node. It is below the default interval, so that the writer keeps up while a node hangs.
+const RPC_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone)]
 pub(crate) enum CheckpointStore {
@@ -42,25 +41,16 @@ impl CheckpointStore {
         Ok(checkpoints.max_by_key(|checkpoint| checkpoint.until))
     }
 
-    /// Stores a checkpoint. A failure does not stop the samples, because the next writer can also continue from an
-    /// older one.
-    pub(super) async fn store(&self, checkpoint: &CounterCheckpoint) {
-        if let Err(error) = self.try_store(checkpoint).await {
-            counter!("vt_remote_write_errors_total").increment(1);
-            tracing::warn!(%error, "cannot store the remote write checkpoint");
-        }
-    }
-
-    async fn try_store(&self, checkpoint: &CounterCheckpoint) -> io::Result<()> {
-        let bytes = encode(checkpoint)?;
+    pub(super) async fn store(&self, checkpoint: &CounterCheckpoint) -> Result<(), RemoteWriteError> {
+        let bytes = encode(checkpoint).map_err(RemoteWriteError::CheckpointEncoding)?;
         match self {
-            Self::File(file) => file.store(bytes).await.map_err(io::Error::other),
+            Self::File(file) => file.store(bytes).await.map_err(RemoteWriteError::Checkpoint),
             Self::Cluster(view) => {
                 let store = |node: Arc<dyn StorageNode>| {
                     let bytes = bytes.clone();
                     async move { node.store_checkpoint(bytes).await }
                 };
-                call_all(view, store).await.map(drop).map_err(io::Error::other)
+                call_all(view, store).await.map(drop)
             }
         }
     }

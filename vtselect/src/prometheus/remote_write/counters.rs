@@ -5,7 +5,6 @@
 use super::error::RemoteWriteError;
 use super::evaluator::{CounterValues, RuleEvaluator};
 use super::position::WritePosition;
-use super::rules::RemoteWriteRule;
 use super::totals::{CounterTotals, DAY_MILLIS, first_interval_start};
 use super::windows::CountedWindow;
 use metrics::counter;
@@ -130,8 +129,7 @@ impl CounterCheckpoint {
     /// Adds a new window to the samples at `end`.
     async fn count(&mut self, evaluator: &RuleEvaluator, range: Range<i64>, end: i64) -> Result<(), RemoteWriteError> {
         // The span counts come first, so that a span that arrives in between causes a recount.
-        let rule = RemoteWriteRule::span_counts();
-        let (span_counts, _) = evaluator.total(&rule, range.clone(), None).await?;
+        let (span_counts, _) = evaluator.span_counts(range.clone()).await?;
         let long_spans = Some(evaluator.long_spans);
         let values = evaluator.counter_values(range.clone(), long_spans).await?;
         self.until = range.end;
@@ -174,12 +172,11 @@ impl CounterCheckpoint {
     /// Compares the span counts of each window with the stored spans, which rollups make cheap. A change also affects
     /// all later windows: a long span counts where it ends, and a late parent completes the calls of its children.
     async fn find_outdated_windows(&mut self, evaluator: &RuleEvaluator, end: i64) {
-        let rule = RemoteWriteRule::span_counts();
         let mut follows_change = false;
         let mut follows_spans = false;
         for mut window in std::mem::take(&mut self.windows) {
             if window.recounted_at < end {
-                match evaluator.total(&rule, window.range.clone(), None).await {
+                match evaluator.span_counts(window.range.clone()).await {
                     // Downsampled partitions accept no spans, and their estimates would look like late spans.
                     Ok((_, true)) => continue,
                     Ok((span_counts, false)) => {

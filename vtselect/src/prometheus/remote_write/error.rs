@@ -31,6 +31,8 @@ pub(super) enum RemoteWriteError {
     Io { path: PathBuf, error: io::Error },
     #[error("the checkpoint of the counters: {0}")]
     Checkpoint(WriteError),
+    #[error("cannot encode the checkpoint of the counters: {0}")]
+    CheckpointEncoding(io::Error),
     #[error("{rule}: {error}")]
     Query { rule: String, error: PromApiError },
     #[error("{rule}: a rule must return an instant vector, not a scalar")]

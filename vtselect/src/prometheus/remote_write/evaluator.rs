@@ -11,7 +11,7 @@ use crate::prometheus::exemplars::find_exemplars;
 use crate::prometheus::label::SeriesLabels;
 use crate::prometheus::long_spans::LongSpanCounting;
 use crate::prometheus::lower::{EvalSteps, lower};
-use crate::prometheus::metric::{BUCKET_LABEL, INFINITE_BOUND, SpanMetricFamily};
+use crate::prometheus::metric::{SpanMetricFamily, split_histogram_suffix};
 use crate::prometheus::parser::parse_query;
 use crate::prometheus::program::PromqlProgram;
 use crate::prometheus::session::PromqlSession;
@@ -34,6 +34,9 @@ pub(super) type SeriesValues = BTreeMap<SeriesLabels, f64>;
 /// The values of each counter rule, by its name.
 pub(super) type CounterValues = BTreeMap<String, SeriesValues>;
 
+/// The results of queries, by the name of their rule.
+pub(super) type RuleResults = BTreeMap<String, Vec<(SeriesLabels, f64)>>;
+
 pub(super) struct RuleEvaluator {
     pub(super) api: Arc<PrometheusApi>,
     pub(super) rules: Arc<RemoteWriteRules>,
@@ -52,28 +55,48 @@ impl RuleEvaluator {
         long_spans: Option<LongSpanCounting>,
     ) -> Result<CounterValues, RemoteWriteError> {
         let mut counters = CounterValues::new();
-        for rule in self.rules.counters() {
-            let (values, _) = self.total(rule, range.clone(), long_spans).await?;
-            counters.insert(rule.name.clone(), values);
+        for rules in group_by_histogram(self.rules.counters()) {
+            let (values, _) = self.totals(&rules, range.clone(), long_spans).await?;
+            counters.extend(values);
         }
-        align_histogram_counts(&mut counters);
         Ok(counters)
     }
 
-    /// Sums an additive rule over `range`, and tells whether it read downsampled data. A range with too many spans for
-    /// one exact query is split in half, because a counter cannot take back an estimate that was too high.
-    pub(super) async fn total(
+    /// Returns the results of all other rules for the interval that ends at `end`.
+    pub(super) async fn gauge_values(
         &self,
-        rule: &RemoteWriteRule,
+        end: i64,
+        long_spans: Option<LongSpanCounting>,
+    ) -> Result<RuleResults, RemoteWriteError> {
+        let mut gauges = RuleResults::new();
+        for rules in group_by_histogram(self.rules.gauges()) {
+            let (values, _) = self.evaluate(&rules, end - self.interval..end, long_spans).await?;
+            gauges.extend(values);
+        }
+        Ok(gauges)
+    }
+
+    /// Returns the totals of [`RemoteWriteRule::span_counts`], and tells whether they are from downsampled data.
+    pub(super) async fn span_counts(&self, range: Range<i64>) -> Result<(SeriesValues, bool), RemoteWriteError> {
+        let rule = RemoteWriteRule::span_counts();
+        let (mut totals, is_downsampled) = self.totals(&[&rule], range, None).await?;
+        Ok((totals.remove(&rule.name).unwrap_or_default(), is_downsampled))
+    }
+
+    /// Sums additive rules over `range`, and tells whether they read downsampled data. A range with too many spans for
+    /// one exact query is split in half, because a counter cannot take back an estimate that was too high.
+    async fn totals(
+        &self,
+        rules: &[&RemoteWriteRule],
         range: Range<i64>,
         long_spans: Option<LongSpanCounting>,
-    ) -> Result<(SeriesValues, bool), RemoteWriteError> {
-        let mut totals = SeriesValues::new();
+    ) -> Result<(CounterValues, bool), RemoteWriteError> {
+        let mut totals = CounterValues::new();
         let mut is_downsampled = false;
         let mut ranges = vec![range];
         while let Some(range) = ranges.pop() {
             let length = range.end - range.start;
-            let result = self.evaluate(rule, range.clone(), long_spans).await;
+            let result = self.evaluate(rules, range.clone(), long_spans).await;
             let is_too_long = match &result {
                 Ok((_, caveats)) => length > SECOND_MILLIS && caveats.has_estimate(Estimate::SampledLinks),
                 Err(RemoteWriteError::Query { error, .. }) => length > self.interval && exceeds_a_limit(error),
@@ -90,58 +113,66 @@ impl RuleEvaluator {
                 ranges.extend([range.start..middle, middle..range.end]);
                 continue;
             }
-            let (values, caveats) = result?;
+            let (results, caveats) = result?;
             is_downsampled |= caveats.has_estimate(Estimate::Downsampled);
-            for (labels, increase) in values.into_iter().filter(|(_, increase)| *increase >= 0.0) {
-                *totals.entry(labels).or_default() += increase;
+            for (name, values) in results {
+                let series = totals.entry(name).or_default();
+                for (labels, increase) in values.into_iter().filter(|(_, increase)| *increase >= 0.0) {
+                    *series.entry(labels).or_default() += increase;
+                }
             }
         }
         Ok((totals, is_downsampled))
     }
 
-    /// Returns the values of a rule for `range`, from a single query.
-    pub(super) async fn evaluate(
+    /// Returns the results of `rules` for `range`, from a single query.
+    async fn evaluate(
         &self,
-        rule: &RemoteWriteRule,
+        rules: &[&RemoteWriteRule],
         range: Range<i64>,
         long_spans: Option<LongSpanCounting>,
-    ) -> Result<(Vec<(SeriesLabels, f64)>, QueryCaveats), RemoteWriteError> {
+    ) -> Result<(RuleResults, QueryCaveats), RemoteWriteError> {
+        let names = Vec::from_iter(rules.iter().map(|rule| rule.name.as_str())).join(", ");
         let evaluation = async {
-            let (mut session, program, steps) = self.begin_query(rule, range).await?;
+            let (mut session, programs, steps) = self.begin_query(rules, range).await?;
             if let Some(counting) = long_spans {
                 session.count_long_spans_at_end(counting);
             }
-            let value = session.run_program(program, steps).await?;
-            Ok::<_, PromApiError>((value, session.finish()))
+            let values = session.run_jointly(programs, steps).await?;
+            Ok::<_, PromApiError>((values, session.finish()))
         };
-        let (value, caveats) = evaluation.await.map_err(|error| RemoteWriteError::Query {
-            rule: rule.name.clone(),
+        let (values, caveats) = evaluation.await.map_err(|error| RemoteWriteError::Query {
+            rule: names.clone(),
             error,
         })?;
-        self.log_caveats(rule, &caveats);
-        let PromqlValue::Vector(series) = value else {
-            return Err(RemoteWriteError::ScalarResult {
-                rule: rule.name.clone(),
-            });
-        };
-        let values = series
-            .into_iter()
-            .filter_map(|series| Some((series.labels.clone(), series.get(0)?)));
-        Ok((values.collect(), caveats))
+        self.log_caveats(&names, &caveats);
+        let mut results = RuleResults::new();
+        for (rule, value) in rules.iter().zip(values) {
+            let PromqlValue::Vector(series) = value else {
+                return Err(RemoteWriteError::ScalarResult {
+                    rule: rule.name.clone(),
+                });
+            };
+            let values = series
+                .into_iter()
+                .filter_map(|series| Some((series.labels.clone(), series.get(0)?)));
+            results.insert(rule.name.clone(), values.collect());
+        }
+        Ok((results, caveats))
     }
 
-    fn log_caveats(&self, rule: &RemoteWriteRule, caveats: &QueryCaveats) {
+    fn log_caveats(&self, rule: &str, caveats: &QueryCaveats) {
         let signs = caveats.sampling_signs();
         if let Some(warning) = signs.warning()
             && !self.logged_caveats.sampling_signs().contains(signs)
         {
             self.logged_caveats.add_sampling_signs(signs);
-            tracing::warn!(rule = %rule.name, "remote write: {warning}");
+            tracing::warn!(%rule, "remote write: {warning}");
         }
         for (trace, spans) in caveats.truncated_traces() {
-            counter!("vt_remote_write_errors_total").increment(1);
+            counter!("vt_remote_write_truncated_traces_total").increment(1);
             tracing::warn!(
-                rule = %rule.name,
+                %rule,
                 %trace,
                 spans,
                 "remote write: a trace is too large to process in full, so some of its calls are not counted"
@@ -162,8 +193,9 @@ impl RuleEvaluator {
         }
         let start = end - self.interval;
         let exemplars = async {
-            let (mut session, mut program, _) = self.begin_query(rule, start..end).await?;
-            let selection = program.selections.pop().ok_or_else(PromApiError::unexpected)?;
+            let (mut session, mut programs, _) = self.begin_query(&[rule], start..end).await?;
+            let selection = programs.pop().and_then(|mut program| program.selections.pop());
+            let selection = selection.ok_or_else(PromApiError::unexpected)?;
             // The span of a call can only be looked up by its start.
             if selection.metric.family != SpanMetricFamily::Calls {
                 session.count_long_spans_at_end(self.long_spans);
@@ -183,9 +215,9 @@ impl RuleEvaluator {
 
     async fn begin_query(
         &self,
-        rule: &RemoteWriteRule,
+        rules: &[&RemoteWriteRule],
         range: Range<i64>,
-    ) -> Result<(PromqlSession, PromqlProgram, EvalSteps), PromApiError> {
+    ) -> Result<(PromqlSession, Vec<PromqlProgram>, EvalSteps), PromApiError> {
         let length = Duration::from_millis(range.end.abs_diff(range.start));
         let steps = EvalSteps {
             first: UnixNanos::from_millis(range.end.cast_unsigned()),
@@ -193,11 +225,14 @@ impl RuleEvaluator {
             count: 1,
             lookback: length,
         };
-        let text = rule.query(length);
-        let program = lower(&parse_query(&text)?, steps)?;
+        let texts = Vec::from_iter(rules.iter().map(|rule| rule.query(length)));
+        let mut programs = Vec::new();
+        for text in &texts {
+            programs.push(lower(&parse_query(text)?, steps)?);
+        }
         let request = QueryRequest {
             caller: QueryCaller::default(),
-            text,
+            text: texts.join("; "),
             kind: ResultKind::Numbers,
             // A sample cannot say that it is partial.
             allow_partial: Some(false),
@@ -205,7 +240,7 @@ impl RuleEvaluator {
         let mut session = PromqlSession::new(&self.api, self.rules.tenant, None, request).await?;
         // Unlike an outage, a huge trace would fail every retry, and so hold up all later intervals.
         session.query_session_mut().tolerate_huge_traces();
-        Ok((session, program, steps))
+        Ok((session, programs, steps))
     }
 }
 
@@ -214,22 +249,12 @@ fn exceeds_a_limit(error: &PromApiError) -> bool {
     error.code == Code::DeadlineExceeded || error.status == StatusCode::UNPROCESSABLE_ENTITY
 }
 
-/// Sets the `_count` of each histogram to its infinite bucket. Spans may have arrived between their queries.
-fn align_histogram_counts(counters: &mut CounterValues) {
-    let mut counts = Vec::new();
-    for (name, buckets) in &*counters {
-        let Some(histogram) = name.strip_suffix("_bucket") else {
-            continue;
-        };
-        for (labels, value) in buckets {
-            if labels.get(BUCKET_LABEL).is_some_and(|bound| bound == INFINITE_BOUND) {
-                counts.push((format!("{histogram}_count"), exemplars::without_bucket(labels), *value));
-            }
-        }
+/// Groups the `_bucket`, `_sum` and `_count` rules of each histogram. Spans could arrive between separate queries.
+fn group_by_histogram(rules: Vec<&RemoteWriteRule>) -> Vec<Vec<&RemoteWriteRule>> {
+    let mut groups: BTreeMap<&str, Vec<&RemoteWriteRule>> = BTreeMap::new();
+    for rule in rules {
+        let (histogram, _) = split_histogram_suffix(&rule.name);
+        groups.entry(histogram).or_default().push(rule);
     }
-    for (name, labels, value) in counts {
-        if let Some(count) = counters.get_mut(&name).and_then(|series| series.get_mut(&labels)) {
-            *count = value;
-        }
-    }
+    groups.into_values().collect()
 }

@@ -154,6 +154,10 @@ fn describe_metrics() {
         "vt_remote_write_errors_total",
         "failures to compute or queue remote write samples; see the log for the cause"
     );
+    describe_counter!(
+        "vt_remote_write_truncated_traces_total",
+        "times that remote write missed calls of a trace that is too large; see the log for its ID"
+    );
     describe_gauge!(
         "vt_remote_write_queue_bytes",
         "bytes of remote write samples queued on disk"
@@ -161,6 +165,7 @@ fn describe_metrics() {
     counter!("vt_remote_write_samples_total").increment(0);
     counter!("vt_remote_write_dropped_requests_total").increment(0);
     counter!("vt_remote_write_errors_total").increment(0);
+    counter!("vt_remote_write_truncated_traces_total").increment(0);
     counter!("vt_remote_write_requests_total", "outcome" => "failed").increment(0);
     gauge!("vt_remote_write_queue_bytes").set(0.0);
 }

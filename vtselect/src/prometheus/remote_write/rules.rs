@@ -77,6 +77,11 @@ pub(super) enum RemoteWriteRulesError {
     UnsupportedExemplars(String),
     #[error("{0}: the query must return an instant vector, not a scalar")]
     ScalarQuery(String),
+    #[error(
+        "{0}: remote write supports no subquery, and no function that samples a range, such as deriv() or avg_over_time(), \
+         because they would miss long spans. Write the inner expression, and apply the function on the receiving server"
+    )]
+    Subquery(String),
     #[error("{0}: duplicate name; each query needs a unique name")]
     DuplicateName(String),
 }
@@ -84,6 +89,10 @@ pub(super) enum RemoteWriteRulesError {
 impl RemoteWriteRules {
     pub(super) fn counters(&self) -> Vec<&RemoteWriteRule> {
         self.rules.iter().filter(|rule| rule.counter).collect()
+    }
+
+    pub(super) fn gauges(&self) -> Vec<&RemoteWriteRule> {
+        self.rules.iter().filter(|rule| !rule.counter).collect()
     }
 
     /// Rejects rules that a server would reject, or that would never send anything.
@@ -152,6 +161,11 @@ impl FromStr for RemoteWriteRules {
             let supports_exemplars = matches!(program.selections.as_slice(), [only] if only.metric.family != SpanMetricFamily::Resources && !only.metric.is_usage());
             if rule.exemplars && !supports_exemplars {
                 return Err(RemoteWriteRulesError::UnsupportedExemplars(rule.name.clone()));
+            }
+            // Only a selection with a single window can count long spans when they end.
+            let reads_spans = program.selections.iter().any(|selection| !selection.metric.is_usage());
+            if program.has_subqueries && reads_spans {
+                return Err(RemoteWriteRulesError::Subquery(rule.name.clone()));
             }
             if query.value_type() != ValueType::Vector {
                 return Err(RemoteWriteRulesError::ScalarQuery(rule.name.clone()));

@@ -1,6 +1,7 @@
 //! Tests of computing, queuing and sending remote write intervals.
 
 mod graph;
+mod histograms;
 mod late_spans;
 mod lease;
 mod long_spans;
@@ -171,6 +172,26 @@ async fn counters_survive_a_restart_and_the_queue_is_sent_in_order() {
     let before = (calls.clone(), 0.0, START + 1);
     assert_eq!(found[0], [before, sample(&calls, 1.0, 1), sample(&p90, 0.005, 1)]);
     assert_eq!(found[1], [sample(&calls, 2.0, 2), sample(&p90, 0.005, 2)]);
+}
+
+#[tokio::test]
+async fn samples_wait_until_their_checkpoint_is_stored() {
+    let directory = tempfile::tempdir().unwrap();
+    let data_directory = directory.path().join("missing");
+    let queue = Arc::new(RemoteWriteQueue::open(directory.path(), 1 << 20).unwrap());
+    let rules: RemoteWriteRules = RULES.parse().unwrap();
+    let checkpoints = CheckpointStore::in_directory(&data_directory);
+    let config = RemoteWriteConfig::default();
+    let mut writer = RemoteWriteProducer::new(&config, rules, api(1).await, queue, checkpoints).unwrap();
+    let end = START + 60_000;
+    let request = directory.path().join(format!("{end:016}-000000.request"));
+    let error = writer.write(end).await.unwrap_err().to_string();
+    assert!(error.contains("checkpoint") && !request.exists(), "{error}");
+
+    std::fs::create_dir(&data_directory).unwrap();
+    writer.write(end).await.unwrap();
+    let calls = ("__name__=calls_total cluster=eu span_name=GET".to_owned(), 1.0, end);
+    assert!(decode_samples(&std::fs::read(request).unwrap()).contains(&calls));
 }
 
 #[test]

@@ -181,14 +181,14 @@ impl RemoteWriteProducer {
         if !rules.counters().is_empty() {
             counters.advance(evaluator, end).await?;
         }
+        let mut gauge_values = evaluator.gauge_values(end, Some(evaluator.long_spans)).await?;
         let mut all_series = Vec::new();
         let mut gauges = ActiveGauges::default();
         for rule in &rules.rules {
             let samples = if rule.counter {
                 counters.totals.samples(&rule.name, (end, *interval))
             } else {
-                let long_spans = Some(evaluator.long_spans);
-                let (values, _) = evaluator.evaluate(rule, end - interval..end, long_spans).await?;
+                let values = gauge_values.remove(&rule.name).unwrap_or_default();
                 gauges.add(&rule.name, values, end)
             };
             let series: Vec<_> = samples.iter().map(|(labels, _)| labels).collect();
@@ -202,7 +202,7 @@ impl RemoteWriteProducer {
         all_series.extend(ended.map(|(name, labels, marker)| build_time_series(name, labels, &rules.labels, marker)));
         let requests = encode_requests(&all_series)?;
         // The checkpoint comes first, so that the next writer knows every value that the server has seen.
-        self.checkpoints.store(&counters).await;
+        self.checkpoints.store(&counters).await?;
         let persisted = self.persist(end, &requests);
         persisted.map_err(|error| RemoteWriteError::Io {
             path: self.queue.directory().to_owned(),
@@ -235,13 +235,8 @@ impl RemoteWriteProducer {
         };
         let evaluator = &self.evaluator;
         let long_spans = (!position.is_by_start).then_some(evaluator.long_spans);
-        for rule in &evaluator.rules.rules {
-            if !rule.counter {
-                let (values, _) = evaluator
-                    .evaluate(rule, end - evaluator.interval..end, long_spans)
-                    .await?;
-                gauges.add(&rule.name, values, end);
-            }
+        for (name, values) in evaluator.gauge_values(end, long_spans).await? {
+            gauges.add(&name, values, end);
         }
         Ok(gauges)
     }

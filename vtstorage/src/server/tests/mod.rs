@@ -317,11 +317,11 @@ async fn collect_results(node: &dyn StorageNode) -> Vec<Result<NodeResponsePart,
 }
 
 #[tokio::test]
-async fn a_checkpoint_may_exceed_a_message_and_needs_the_secret() {
+async fn a_checkpoint_may_exceed_any_message_and_needs_the_secret() {
     let server = TestStorageServer::start(&FakeStorageNode::new(), secret("the secret of this cluster")).await;
     let node = server.node(secret("the secret of this cluster"));
     assert!(node.load_checkpoint().await.unwrap().is_empty());
-    let checkpoint = test_write(common_server::rpc::MAX_MESSAGE_BYTES + 1).payload;
+    let checkpoint = test_write(common_server::rpc::MAX_STATE_MESSAGE_BYTES + 1).payload;
     node.store_checkpoint(checkpoint.clone()).await.unwrap();
 
     let stranger = server.node(NodeCredentials::default());

@@ -155,3 +155,18 @@ async fn a_message_counts_once_if_its_processing_outlasts_the_interval() {
     let written = write_minutes(directory.path(), &spans, 1..=3).await;
     assert_eq!(written["calls"], [0.0, 1.0, 1.0]);
 }
+
+#[test]
+fn subqueries_are_refused_because_they_would_miss_long_spans() {
+    let parse = |query: &str| format!("[[series]]\nname = 'a'\nquery = '{query}'").parse::<RemoteWriteRules>();
+    for query in [
+        "max_over_time(sum(rate(traces_spanmetrics_calls_total[1m]))[1h:1m])",
+        "sum_over_time(sum(increase(traces_service_graph_request_total[1m]))[$interval:1m])",
+        "deriv(traces_spanmetrics_calls_total[5m])",
+    ] {
+        let error = parse(query).unwrap_err().to_string();
+        assert!(error.starts_with("a: remote write supports no subquery"), "{error}");
+    }
+    parse("sum(rate(traces_spanmetrics_calls_total[1h] offset 1d))").unwrap();
+    parse("max_over_time(sum(rate(traces_usage_bytes_total[1h]))[1d:1h])").unwrap();
+}
