@@ -25,6 +25,8 @@ pub const MAX_COMPILED_SIZE: usize = 4 << 20;
 pub struct FilterRegexp {
     text: String,
     anchored: bool,
+    /// True if a match depends on what surrounds it, as with `^` and `\b`.
+    has_assertions: bool,
     matcher: RegexpMatcher,
 }
 
@@ -56,6 +58,7 @@ impl FilterRegexp {
         Ok(Self {
             text,
             anchored,
+            has_assertions: anchored || !parsed.properties().look_set().is_empty(),
             matcher,
         })
     }
@@ -77,6 +80,18 @@ impl FilterRegexp {
     pub(super) fn may_match_text_of(&self, characters: &str) -> bool {
         let parsed = parse(&self.text).ok();
         parsed.is_none_or(|(_, pattern)| alphabet::may_match_text_of(&pattern, characters))
+    }
+
+    /// See [`super::text_filter::TextFilter::min_length`].
+    pub(super) fn min_length(&self) -> usize {
+        let parsed = parse(&self.text).ok();
+        let length = parsed.and_then(|(_, pattern)| pattern.properties().minimum_len());
+        length.unwrap_or_default()
+    }
+
+    /// See [`super::text_filter::CompiledTextFilter::may_match_part_of`].
+    pub(super) fn may_match_part_of(&self, text: &[u8]) -> bool {
+        self.has_assertions || str::from_utf8(text).ok().is_none_or(|text| self.is_match(text))
     }
 
     /// Returns the equivalent plain string match, if the pattern needs no regex engine.

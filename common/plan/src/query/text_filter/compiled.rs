@@ -87,6 +87,18 @@ impl CompiledTextFilter {
         }
     }
 
+    /// False only if no part of `text` matches as a string of its own. One search can thus rule out many strings that
+    /// are stored next to each other.
+    pub fn may_match_part_of(&self, text: &[u8]) -> bool {
+        match &self.0 {
+            TextFilterMatcher::Phrase(phrase) => phrase.occurs_in(text),
+            TextFilterMatcher::Prefix(prefix) => prefix.occurs_in(text),
+            TextFilterMatcher::Substring(finder) => finder.find(text).is_some(),
+            TextFilterMatcher::Regexp(regexp) => regexp.may_match_part_of(text),
+            _ => true,
+        }
+    }
+
     /// True if the empty string matches, and therefore also a row without the value.
     pub fn matches_missing(&self) -> bool {
         self.matches("")

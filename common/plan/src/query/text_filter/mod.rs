@@ -116,6 +116,19 @@ impl TextFilter {
         }
     }
 
+    /// Returns a number of bytes that every matching string has at least.
+    pub fn min_length(&self) -> usize {
+        match self {
+            Self::Phrase(text)
+            | Self::Prefix(text)
+            | Self::Substring(text)
+            | Self::Exact(text)
+            | Self::ExactPrefix(text) => text.len(),
+            Self::Regexp(regexp) => regexp.min_length(),
+            _ => 0,
+        }
+    }
+
     /// Compiles the filter for matching many strings.
     pub fn compile(&self) -> CompiledTextFilter {
         CompiledTextFilter::new(self)

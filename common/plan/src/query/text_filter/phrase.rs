@@ -31,6 +31,11 @@ impl PhraseMatcher {
         self.prefix.finder.needle().len()
     }
 
+    /// True if `text` contains the phrase, with or without word boundaries.
+    pub(super) fn occurs_in(&self, text: &[u8]) -> bool {
+        self.prefix.occurs_in(text)
+    }
+
     /// Returns the byte offset of the first match in `value`.
     pub(super) fn find(&self, value: &str) -> Option<usize> {
         self.prefix.find_where(value, |offset| {
@@ -50,6 +55,11 @@ impl PrefixMatcher {
 
     pub(super) fn matches(&self, value: &str) -> bool {
         self.find_where(value, |_| true).is_some()
+    }
+
+    /// True if `text` contains the prefix, with or without a word boundary.
+    pub(super) fn occurs_in(&self, text: &[u8]) -> bool {
+        self.finder.find(text).is_some()
     }
 
     /// Returns the offset of the first occurrence that starts at a word boundary and that `accept` accepts.

@@ -284,3 +284,25 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn one_search_rules_out_adjacent_strings_unless_their_ends_matter() {
+    let regexp = |pattern: &str| TextFilter::Regexp(FilterRegexp::unanchored(pattern).unwrap());
+    let adjacent = ["ab", "4711", "cd"].concat();
+    for (filter, may_match, min_length) in [
+        (TextFilter::Phrase("4711".into()), true, 4),
+        (TextFilter::Phrase("4712".into()), false, 4),
+        (TextFilter::Prefix("47".into()), true, 2),
+        (TextFilter::Prefix("48".into()), false, 2),
+        (TextFilter::Substring("712".into()), false, 3),
+        (regexp("(?i)CD"), true, 2),
+        (regexp(r"(?i)A\s+B"), false, 3),
+        (regexp(r"^4\d+$"), true, 2),
+        (regexp(r"\b4711?"), true, 3),
+        (TextFilter::Regexp(FilterRegexp::anchored("4.*1").unwrap()), true, 2),
+        (TextFilter::Length { min: 0, max: 2 }, true, 0),
+    ] {
+        let found = filter.compile().may_match_part_of(adjacent.as_bytes());
+        assert_eq!((found, filter.min_length()), (may_match, min_length), "{filter:?}");
+    }
+}

@@ -1,6 +1,7 @@
 //! A compiled predicate on the displayed text of a field. It precomputes which numbers match, so that most numbers need
 //! not be formatted, and the outcome for values that are displayed as an empty or a substitute string.
 
+use super::number_word::{DecimalWord, ints_with_word};
 use super::string::{canonical_id, canonical_int};
 use common_model::value::AttrValue;
 use common_plan::query::text_filter::{CompiledTextFilter, TextFilter};
@@ -14,6 +15,11 @@ pub(super) struct FieldPredicate {
     filter: CompiledTextFilter,
     kind: FieldPredicateKind,
     required_words: Vec<Arc<str>>,
+    /// The matching integers in ascending order, if they are a finite set.
+    ints: Option<Vec<i128>>,
+    /// The first of the required words.
+    decimal_word: Option<DecimalWord>,
+    min_length: usize,
     is_attribute: bool,
     /// The outcome for rows without a value, and for values displayed as an empty string.
     if_missing: bool,
@@ -26,15 +32,8 @@ pub(super) struct FieldPredicate {
 /// The kind of filter, for those that have a fast path.
 #[derive(Clone, Debug)]
 enum FieldPredicateKind {
-    /// Equals one of `strings`. `ints` has those that are integers, sorted ascending.
-    OneOf {
-        strings: Vec<Arc<str>>,
-        ints: Vec<i128>,
-    },
-    Number {
-        min: f64,
-        max: f64,
-    },
+    OneOf(Vec<Arc<str>>),
+    Number { min: f64, max: f64 },
     Contains(Box<Finder<'static>>),
     Regexp,
     Other,
@@ -51,7 +50,7 @@ impl FieldPredicate {
         let mut predicate = Self::compile(filter, is_attribute);
         predicate.if_missing = false;
         predicate.if_empty &= is_attribute;
-        if let FieldPredicateKind::OneOf { ints, .. } = &mut predicate.kind {
+        if let Some(ints) = &mut predicate.ints {
             ints.retain(|int| is_attribute || *int != 0);
         }
         predicate
@@ -60,16 +59,24 @@ impl FieldPredicate {
     fn compile(filter: &TextFilter, is_attribute: bool) -> Self {
         let compiled = filter.compile();
         let kind = match filter {
-            TextFilter::Exact(text) => one_of(std::slice::from_ref(text), is_attribute),
-            TextFilter::In(texts) => one_of(texts, is_attribute),
+            TextFilter::Exact(text) => FieldPredicateKind::OneOf(vec![text.as_str().into()]),
+            TextFilter::In(texts) => FieldPredicateKind::OneOf(texts.iter().map(|text| text.as_str().into()).collect()),
             TextFilter::Number { min, max } => FieldPredicateKind::Number { min: *min, max: *max },
             TextFilter::Substring(part) => FieldPredicateKind::Contains(Finder::new(part).into_owned().into()),
             TextFilter::Regexp(_) => FieldPredicateKind::Regexp,
             _ => FieldPredicateKind::Other,
         };
+        let required_words: Vec<Arc<str>> = filter.required_words().into_iter().map(Arc::from).collect();
+        let possible_ints: Option<Vec<i128>> = match &kind {
+            FieldPredicateKind::OneOf(strings) => Some(strings.iter().filter_map(|text| canonical_int(text)).collect()),
+            _ => required_words.first().map(|word| ints_with_word(word)),
+        };
         Self {
             kind,
-            required_words: filter.required_words().into_iter().map(Arc::from).collect(),
+            ints: possible_ints.map(|ints| matching_ints(ints, &compiled, is_attribute)),
+            decimal_word: required_words.first().map(|word| DecimalWord::new(word)),
+            min_length: filter.min_length(),
+            required_words,
             is_attribute,
             if_missing: compiled.matches_missing(),
             if_empty: compiled.matches(if is_attribute { EMPTY_TEXT } else { "" }),
@@ -103,6 +110,16 @@ impl FieldPredicate {
         std::str::from_utf8(text).is_ok_and(|text| self.matches(text))
     }
 
+    /// False only if none of the string values matches that are concatenated in `strings`.
+    pub(super) fn may_match_any(&self, strings: &[u8]) -> bool {
+        self.if_empty || self.filter.may_match_part_of(strings)
+    }
+
+    /// See [`TextFilter::min_length`].
+    pub(super) fn min_length(&self) -> usize {
+        self.min_length
+    }
+
     /// Returns the outcome for the number 0 if it is treated as a missing value, not as the string "0".
     pub(super) fn outcome_for_zero(&self) -> Option<bool> {
         (!self.is_attribute).then_some(self.if_missing)
@@ -115,6 +132,7 @@ impl FieldPredicate {
     pub(super) fn matches_double(&self, value: f64) -> bool {
         match self.kind {
             FieldPredicateKind::Number { min, max } => min <= value && value <= max,
+            _ if self.decimal_word.is_some_and(|word| !word.may_be_in(value)) => false,
             _ => self.filter.matches(&double_text(value)),
         }
     }
@@ -131,7 +149,7 @@ impl FieldPredicate {
     /// as [`EMPTY_TEXT`].
     pub(super) fn exact_strings(&self) -> Option<&[Arc<str>]> {
         match &self.kind {
-            FieldPredicateKind::OneOf { strings, .. } => Some(strings),
+            FieldPredicateKind::OneOf(strings) => Some(strings),
             _ => None,
         }
     }
@@ -143,20 +161,15 @@ impl FieldPredicate {
 
     /// Returns the matching integers if they are a finite set.
     pub(super) fn exact_ints(&self) -> Option<&[i128]> {
-        match &self.kind {
-            FieldPredicateKind::OneOf { ints, .. } => Some(ints),
-            _ => None,
-        }
+        self.ints.as_deref()
     }
 
     /// Returns the matching ids if they are a finite set.
     pub(super) fn exact_ids<const N: usize>(&self) -> Option<Vec<[u8; N]>> {
-        Some(
-            self.exact_strings()?
-                .iter()
-                .filter_map(|text| canonical_id(text))
-                .collect(),
-        )
+        // An id is a single word.
+        let possible = self.exact_strings().or(self.required_words.get(..1))?;
+        let matching = possible.iter().filter(|text| self.filter.matches(text));
+        Some(matching.filter_map(|text| canonical_id(text)).collect())
     }
 
     /// Returns the bounds if this is a numeric range filter.
@@ -185,15 +198,12 @@ impl FieldPredicate {
     }
 }
 
-fn one_of(strings: &[String], is_attribute: bool) -> FieldPredicateKind {
-    let mut ints: Vec<i128> = strings.iter().filter_map(|text| canonical_int(text)).collect();
-    if !is_attribute {
-        ints.retain(|int| *int != 0);
-        ints.extend(strings.iter().filter(|text| text.is_empty()).map(|_| 0));
+/// Returns the integers that match, in ascending order. `possible` has all whose decimal form may match.
+fn matching_ints(mut possible: Vec<i128>, filter: &CompiledTextFilter, is_attribute: bool) -> Vec<i128> {
+    possible.retain(|int| *int != 0 && filter.matches(&int.to_string()));
+    if filter.matches(if is_attribute { "0" } else { "" }) {
+        possible.push(0);
     }
-    ints.sort_unstable();
-    FieldPredicateKind::OneOf {
-        strings: strings.iter().map(|text| text.as_str().into()).collect(),
-        ints,
-    }
+    possible.sort_unstable();
+    possible
 }

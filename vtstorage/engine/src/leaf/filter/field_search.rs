@@ -4,9 +4,9 @@
 //! that have such keys are read as whole spans, once, and not once for each key.
 
 use super::field::FieldPredicate;
-use super::predicate::may_contain_any;
+use super::predicate::{MAX_MEMBERSHIP_LOOKUPS, may_contain_any, may_have_ints};
 use super::select;
-use super::value::ValuePredicate;
+use super::value::{IdPredicate, IntPredicate, ValuePredicate};
 use common_model::value::{AttrValue, Attribute};
 use common_plan::query::text_filter::{CompiledTextFilter, TextFilter};
 use common_plan::query::{
@@ -54,13 +54,16 @@ impl FieldSearchCondition {
         let special_doubles = [f64::NAN, f64::INFINITY, f64::NEG_INFINITY].map(double_text);
         let may_match_doubles =
             filter.may_match_text_of("0123456789-+.e") || special_doubles.iter().any(|text| compiled.matches(text));
-        let may_match_ids = may_match_ids(filter);
+        let predicate = |is_attribute| ValuePredicate::Field(FieldPredicate::for_present(filter, is_attribute).into());
+        let field_predicate = predicate(false);
+        let may_match_trace_ids = may_match_ids::<16>(filter, &field_predicate);
+        let may_match_span_ids = may_match_ids::<8>(filter, &field_predicate);
         let may_match = |column: &&Column| match ValueForm::of(column) {
-            ValueForm::Id => may_match_ids,
+            ValueForm::TraceId => may_match_trace_ids,
+            ValueForm::SpanId => may_match_span_ids,
             ValueForm::Int => may_match_ints,
             ValueForm::Any => true,
         };
-        let predicate = |is_attribute| ValuePredicate::Field(FieldPredicate::for_present(filter, is_attribute).into());
         Self {
             filter: filter.clone(),
             columns: fields.columns.iter().filter(may_match).cloned().collect(),
@@ -69,7 +72,7 @@ impl FieldSearchCondition {
                 key_prefixes: fields.key_prefixes.clone(),
             },
             attribute_predicate: predicate(true),
-            field_predicate: predicate(false),
+            field_predicate,
             compiled,
             may_match_ints,
             may_match_doubles,
@@ -88,7 +91,7 @@ impl FieldSearchCondition {
             }
         }
         for column in &self.columns {
-            self.search_column(source, column, true, &mut progress)?;
+            self.search_column(source, column, ValueForm::of(column), true, &mut progress)?;
         }
         for attribute in source.attribute_columns() {
             self.search_attribute(source, &attribute, &mut progress)?;
@@ -137,10 +140,10 @@ impl FieldSearchCondition {
         attribute: &AttributeColumn,
         progress: &mut SearchProgress,
     ) -> Result<(), StorageError> {
-        let may_match = match attribute.kind {
-            Some(CellKind::Int) => self.may_match_ints,
-            Some(CellKind::Double) => self.may_match_doubles,
-            _ => true,
+        let (may_match, form) = match attribute.kind {
+            Some(CellKind::Int) => (self.may_match_ints, ValueForm::Int),
+            Some(CellKind::Double) => (self.may_match_doubles, ValueForm::Any),
+            _ => (true, ValueForm::Any),
         };
         let prefixes = || {
             let all = self.attributes.key_prefixes.iter();
@@ -150,7 +153,7 @@ impl FieldSearchCondition {
         let may_enclose_searched = prefixes().any(|(_, prefix)| prefix.starts_with(&*attribute.key));
         if may_match && (is_searched || may_enclose_searched) {
             let column = attribute.owner.column(attribute.key.clone());
-            self.search_column(source, &column, is_searched, progress)?;
+            self.search_column(source, &column, form, is_searched, progress)?;
         }
         Ok(())
     }
@@ -160,6 +163,7 @@ impl FieldSearchCondition {
         &self,
         source: &mut dyn RowSource,
         column: &Column,
+        form: ValueForm,
         is_searched: bool,
         progress: &mut SearchProgress,
     ) -> Result<(), StorageError> {
@@ -170,7 +174,7 @@ impl FieldSearchCondition {
         };
         maybe_yield()?;
         with_memory_scope(|| {
-            if progress.remaining.is_empty() || !may_have_match(source, column, predicate)? {
+            if progress.remaining.is_empty() || !may_have_match(source, column, form, predicate)? {
                 return Ok(());
             }
             let Some(loaded) = source.load(column, &progress.remaining)? else {
@@ -198,8 +202,10 @@ impl FieldSearchCondition {
 }
 
 /// What all values of a column look like.
+#[derive(Clone, Copy)]
 enum ValueForm {
-    Id,
+    TraceId,
+    SpanId,
     Int,
     Any,
 }
@@ -208,11 +214,16 @@ impl ValueForm {
     fn of(column: &Column) -> Self {
         use SpanField as F;
         match column {
-            Column::Field(F::TraceId | F::SpanId | F::ParentSpanId)
+            Column::Field(F::TraceId)
             | Column::Link {
-                field: LinkField::TraceId | LinkField::SpanId,
+                field: LinkField::TraceId,
                 ..
-            } => Self::Id,
+            } => Self::TraceId,
+            Column::Field(F::SpanId | F::ParentSpanId)
+            | Column::Link {
+                field: LinkField::SpanId,
+                ..
+            } => Self::SpanId,
             Column::Field(
                 F::Flags
                 | F::Kind
@@ -237,24 +248,31 @@ impl ValueForm {
     }
 }
 
-/// False only if the filter matches no trace id and no span id.
-fn may_match_ids(filter: &TextFilter) -> bool {
-    let has_possible_length = match filter {
-        // An id is a single word.
-        TextFilter::Phrase(text) | TextFilter::Exact(text) => matches!(text.len(), 16 | 32),
-        _ => true,
-    };
-    has_possible_length && filter.may_match_text_of("0123456789abcdef")
+/// False only if the filter, which `predicate` is compiled from, matches no id of `N` bytes.
+fn may_match_ids<const N: usize>(filter: &TextFilter, predicate: &ValuePredicate) -> bool {
+    match predicate.for_ids::<N>() {
+        IdPredicate::OneOf(ids) => !ids.is_empty(),
+        _ => predicate.min_length() <= 2 * N && filter.may_match_text_of("0123456789abcdef"),
+    }
 }
 
-/// Asks the membership filter of the column. It never rules out a column that has maps.
+/// Asks the bounds or the membership filter of the column. It never rules out a column that has maps.
 fn may_have_match(
     source: &mut dyn RowSource,
     column: &Column,
+    form: ValueForm,
     predicate: &ValuePredicate,
 ) -> Result<bool, StorageError> {
-    match predicate {
-        ValuePredicate::Field(field) if !field.matches_empty_placeholder() => field
+    match (form, predicate) {
+        (ValueForm::Int, _) => Ok(match predicate.for_ints() {
+            IntPredicate::Never => false,
+            IntPredicate::Within(min, max) => may_have_ints(source, column, min, max),
+            IntPredicate::OneOf(ints) if ints.len() <= MAX_MEMBERSHIP_LOOKUPS => {
+                ints.iter().any(|int| may_have_ints(source, column, *int, *int))
+            }
+            _ => true,
+        }),
+        (_, ValuePredicate::Field(field)) if !field.matches_empty_placeholder() => field
             .exact_strings()
             .map_or(Ok(true), |strings| may_contain_any(source, column, strings)),
         _ => Ok(true),

@@ -9,6 +9,7 @@ mod cost;
 mod eval;
 mod field;
 mod field_search;
+mod number_word;
 mod overlap;
 mod picker;
 mod predicate;

@@ -79,29 +79,17 @@ impl ColumnPredicate {
             },
             ValuePredicate::Is(value) => source.may_contain(&self.column, &value.to_text()),
             ValuePredicate::Number { min, max } => Ok(source.may_be_within(&self.column, *min, *max)),
-            ValuePredicate::Int { min, max } => Ok(min <= max && self.may_have_ints(source, *min, *max)),
+            ValuePredicate::Int { min, max } => Ok(may_have_ints(source, &self.column, *min, *max)),
             ValuePredicate::Exists => Ok(true),
             ValuePredicate::Typed(typed) => match (typed.exact_strings(), typed.for_ints(), typed.bounds()) {
                 (Some(strings), ..) => may_contain_any(source, &self.column, &strings),
                 (None, IntPredicate::Within(min, max), _) if matches!(self.column, Column::Field(_)) => {
-                    Ok(min <= max && self.may_have_ints(source, min, max))
+                    Ok(may_have_ints(source, &self.column, min, max))
                 }
                 (None, _, Some((min, max))) => Ok(source.may_be_within(&self.column, min, max)),
                 (None, _, None) => Ok(true),
             },
         }
-    }
-
-    fn may_have_ints(&self, source: &mut dyn RowSource, min: i128, max: i128) -> bool {
-        if self.column == Column::Field(SpanField::Start) {
-            let (first, last) = source.start_range();
-            return min <= i128::from(last) && i128::from(first) <= max;
-        }
-        source.may_be_within(
-            &self.column,
-            round_outward(min, f64::next_down),
-            round_outward(max, f64::next_up),
-        )
     }
 
     /// True if every row is known to match without loading the column.
@@ -134,6 +122,22 @@ pub(super) fn may_contain_any(
         }
     }
     Ok(false)
+}
+
+/// Returns false only if the column has no integer from `min` to `max`. Does not load it.
+pub(super) fn may_have_ints(source: &mut dyn RowSource, column: &Column, min: i128, max: i128) -> bool {
+    if min > max {
+        return false;
+    }
+    if *column == Column::Field(SpanField::Start) {
+        let (first, last) = source.start_range();
+        return min <= i128::from(last) && i128::from(first) <= max;
+    }
+    source.may_be_within(
+        column,
+        round_outward(min, f64::next_down),
+        round_outward(max, f64::next_up),
+    )
 }
 
 /// Converts `bound` to a double. If that is inexact, `step` moves the result outward.

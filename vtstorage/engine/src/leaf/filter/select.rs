@@ -4,7 +4,7 @@
 use super::field::FieldPredicate;
 use super::picker::RowPicker;
 use super::string::format_hex;
-use super::value::{IdPredicate, IntPredicate, StringPredicateRef, ValuePredicate};
+use super::value::{IdPredicate, IntPredicate, ValuePredicate};
 use common_model::invariant::DebugUnwrap;
 use hashbrown::HashSet;
 use vtstorage_format::compact_ints::{CompactInts, OffsetInt, Offsets, with_offsets};
@@ -74,6 +74,9 @@ pub(super) fn rows_with_value(loaded: &LoadedColumn, rows: u32) -> RowSet {
 }
 
 fn select_dict(dict: &StringList, codes: &CompactInts, predicate: &ValuePredicate, picker: &RowPicker<'_>) -> RowSet {
+    if is_ruled_out(dict, predicate, picker) {
+        return picker.none();
+    }
     let matching = match_dict_entries(dict, codes, predicate, picker);
     let match_count = matching.iter().filter(|hit| **hit).count();
     if match_count == 0 {
@@ -170,12 +173,47 @@ fn select_strings(strings: &StringList, predicate: &ValuePredicate, picker: &Row
         _ => None,
     };
     if let Some(needle) = needle
-        && picker.candidates.count() as usize > strings.len() / 4
+        && should_search_buffer(strings, picker)
     {
         return select_containing(strings, needle, picker);
     }
+    if is_ruled_out(strings, predicate, picker) {
+        return picker.none();
+    }
     let matcher = StringListMatcher::new(strings, predicate, picker);
     picker.where_index(strings.len(), |index| matcher.matches(index))
+}
+
+/// Tests the strings that `write` appends for the index of each candidate's value. In a list, they can be searched at
+/// once.
+fn select_formatted(
+    count: usize,
+    predicate: &ValuePredicate,
+    picker: &RowPicker<'_>,
+    mut write: impl FnMut(usize, &mut StringList),
+) -> RowSet {
+    let mut strings = StringList::default();
+    for (index, row) in picker.rows.row_numbers(count).enumerate() {
+        if picker.candidates.contains(row) {
+            write(index, &mut strings);
+        } else {
+            strings.push(b"");
+        }
+    }
+    select_strings(&strings, predicate, picker)
+}
+
+/// True if there are so many candidates that one search in all strings is cheaper than one in each of theirs.
+fn should_search_buffer(strings: &StringList, picker: &RowPicker<'_>) -> bool {
+    picker.candidates.count() as usize > strings.len() / 4
+}
+
+/// True if one search in the buffer of the strings proves that none of them matches.
+fn is_ruled_out(strings: &StringList, predicate: &ValuePredicate, picker: &RowPicker<'_>) -> bool {
+    let ValuePredicate::Field(field) = predicate else {
+        return false;
+    };
+    should_search_buffer(strings, picker) && !field.may_match_any(strings.parts().0)
 }
 
 /// Searches all strings at once in their contiguous buffer.
@@ -229,6 +267,23 @@ impl IntColumn<'_> {
         }
     }
 
+    /// Returns the least and the greatest integer, or zeros if there is none.
+    fn bounds(&self) -> (i128, i128) {
+        if self.signed && !self.numbers.all_fit_signed() {
+            let (min, max) = self.numbers.signed_bounds().unwrap_or_default();
+            return (min.into(), max.into());
+        }
+        // Unlike the signed bounds, these are cached with the column.
+        let (min, max) = self.numbers.bounds().unwrap_or_default();
+        (min.into(), max.into())
+    }
+
+    /// Returns the length of the longest decimal form.
+    fn max_length(&self) -> usize {
+        let (min, max) = self.bounds();
+        min.to_string().len().max(max.to_string().len())
+    }
+
     /// Returns the rows whose integer satisfies a cheap condition.
     fn pick(&self, picker: &RowPicker<'_>, is_match: impl Fn(i128) -> bool) -> RowSet {
         let base = self.numbers.base();
@@ -260,18 +315,31 @@ fn select_ints(ints: &IntColumn<'_>, predicate: IntPredicate<'_>, picker: &RowPi
         IntPredicate::WithinDoublesNonZero(min, max) => {
             ints.pick_double(picker, |double| double != 0.0 && min <= double && double <= max)
         }
-        IntPredicate::OneOf(allowed) => ints.pick(picker, |int| allowed.binary_search(&int).is_ok()),
+        IntPredicate::OneOf(allowed) => select_one_of(ints, allowed, picker),
+        IntPredicate::Text(text, _) if text.min_length() > ints.max_length() => picker.none(),
         IntPredicate::Text(text, zero) => {
             let mut buffer = itoa::Buffer::new();
-            picker.where_index(ints.numbers.len(), |i| {
-                let number = ints.numbers.get(i).debug_unwrap_or_default();
-                match zero {
-                    Some(zero) if number == 0 => zero,
-                    _ if ints.signed => text.matches(buffer.format(number.cast_signed()).as_bytes()),
-                    _ => text.matches(buffer.format(number).as_bytes()),
-                }
+            select_formatted(ints.numbers.len(), text, picker, |index, strings| {
+                let digits = match ints.numbers.get(index).debug_unwrap_or_default() {
+                    // A zero with an outcome of its own is displayed as an empty string.
+                    0 if zero.is_some() => "",
+                    number if ints.signed => buffer.format(number.cast_signed()),
+                    number => buffer.format(number),
+                };
+                strings.push(digits.as_bytes());
             })
         }
+    }
+}
+
+/// Selects the `allowed` integers, which are sorted. Those beyond the bounds of the column are not compared.
+fn select_one_of(ints: &IntColumn<'_>, allowed: &[i128], picker: &RowPicker<'_>) -> RowSet {
+    let (min, max) = ints.bounds();
+    let within = allowed.partition_point(|int| *int < min)..allowed.partition_point(|int| *int <= max);
+    match allowed.get(within).unwrap_or_default() {
+        [] => picker.none(),
+        [only] => select_within(ints, (*only, *only), picker),
+        several => ints.pick(picker, |int| several.binary_search(&int).is_ok()),
     }
 }
 
@@ -328,14 +396,11 @@ fn select_ids<T: Copy, const N: usize>(
     predicate: &ValuePredicate,
     picker: &RowPicker<'_>,
 ) -> RowSet {
-    let by_text = |predicate: StringPredicateRef<'_>| {
-        let mut buffer = [0; 32];
-        picker.where_candidate(ids, |id| predicate.matches(format_hex(&bytes(*id), &mut buffer)))
-    };
     match predicate.for_ids::<N>() {
         IdPredicate::Never => picker.none(),
         IdPredicate::Always => picker.all(ids.len()),
         IdPredicate::OneOf(allowed) => match allowed.as_slice() {
+            [] => picker.none(),
             [only] => picker.where_value(ids, |id| bytes(id) == *only),
             few if few.len() <= MAX_LINEAR_SEARCH_IDS => picker.where_value(ids, |id| few.contains(&bytes(id))),
             many => {
@@ -343,6 +408,12 @@ fn select_ids<T: Copy, const N: usize>(
                 picker.where_candidate(ids, |id| many.contains(&bytes(*id)))
             }
         },
-        IdPredicate::Text(predicate) => by_text(predicate),
+        IdPredicate::Text => {
+            let mut buffer = [0; 32];
+            select_formatted(ids.len(), predicate, picker, |index, strings| {
+                let id = ids.get(index).map_or([0; N], |id| bytes(*id));
+                strings.push(format_hex(&id, &mut buffer));
+            })
+        }
     }
 }

@@ -1,5 +1,7 @@
 //! Compares columnar filter evaluation with the reference semantics, on random spans.
 
+mod pasted_values;
+
 use super::*;
 use crate::leaf::testing::{NOON, TENANT, batch, blocks, filter_or_search, other_tenant_batch, spans};
 use common_model::ids::SpanId;
@@ -12,7 +14,7 @@ use common_plan::query::{Column, CompareOp, eval};
 use common_plan::schedule::QueryThreadPool;
 use proptest::prelude::*;
 use std::sync::Arc;
-use vtstorage_format::batch::{BatchRows, SpanReader};
+use vtstorage_format::batch::{BatchRows, SpanBatch, SpanReader};
 use vtstorage_format::block::CachePolicy;
 
 /// Returns the rows that match `filter` and `bounds` according to the reference evaluator.
@@ -32,6 +34,11 @@ fn expected(filter: &SpanFilter, bounds: &[FieldBound], spans: &[Span]) -> Vec<u
     rows.filter(|(_, span)| within(span) && eval::matches(&compiled, span))
         .map(|(row, _)| row as u32)
         .collect()
+}
+
+fn read_spans(batch: &SpanBatch) -> Vec<Span> {
+    let mut reader = SpanReader::new(batch);
+    (0..batch.rows.len()).map(|row| reader.span(row).unwrap()).collect()
 }
 
 fn row_numbers(found: Option<RowSet>) -> Vec<u32> {
@@ -85,9 +92,7 @@ proptest! {
     ) {
         for block in blocks(&[Arc::new(batch(&spans, 1_024))], max_columns, 1).0 {
             let block = block.open().unwrap();
-            let stored = block.to_batches().unwrap().remove(0);
-            let mut reader = SpanReader::new(&stored);
-            let stored: Vec<Span> = (0..stored.rows.len()).map(|row| reader.span(row).unwrap()).collect();
+            let stored = read_spans(&block.to_batches().unwrap().remove(0));
             for filter in &filters {
                 let compiled = RowFilter::compile(filter).unwrap();
                 let found = compiled.select(&mut block.rows(CachePolicy::Fill), TENANT, &bounds).unwrap();

@@ -2,8 +2,7 @@
 //! without opening the block.
 
 use super::predicate::{ColumnPredicate, MAX_MEMBERSHIP_LOOKUPS};
-use super::string::canonical_int;
-use super::value::{IntPredicate, StringPredicateRef, ValuePredicate};
+use super::value::{IntPredicate, ValuePredicate};
 use super::{RowFilter, RowFilterNode};
 use common_model::value::{AttrValue, map_keys};
 use common_plan::query::text_filter::{TextFilter, words};
@@ -164,11 +163,6 @@ fn matching_ints(predicate: IntPredicate<'_>) -> Option<Vec<i128>> {
     match predicate {
         IntPredicate::Never => Some(Vec::new()),
         IntPredicate::OneOf(ints) => Some(ints.to_vec()),
-        // The only word of an integer is its magnitude.
-        IntPredicate::Text(StringPredicateRef::Field(field), None) => {
-            let magnitude = canonical_int(field.required_words().first()?);
-            Some(magnitude.map_or_else(Vec::new, |magnitude| vec![magnitude, -magnitude]))
-        }
         other => {
             let range = other.exact_range().filter(|range| range.start() == range.end())?;
             Some(range.collect())

@@ -21,14 +21,6 @@ pub(super) enum ValuePredicate {
     Typed(Box<TypedPredicate>),
 }
 
-/// A reference to any of the predicates that can match strings.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum StringPredicateRef<'a> {
-    Value(&'a StringPredicate),
-    Field(&'a FieldPredicate),
-    Typed(&'a TypedPredicate),
-}
-
 /// A predicate specialized for integers.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum IntPredicate<'a> {
@@ -42,28 +34,17 @@ pub(super) enum IntPredicate<'a> {
     WithinDoublesNonZero(f64, f64),
     OneOf(&'a [i128]),
     /// Matches the decimal string. The second field is the outcome for zero, if it is precomputed.
-    Text(StringPredicateRef<'a>, Option<bool>),
+    Text(&'a ValuePredicate, Option<bool>),
 }
 
 /// A predicate specialized for trace or span ids.
 #[derive(Clone, Debug)]
-pub(super) enum IdPredicate<'a, const N: usize> {
+pub(super) enum IdPredicate<const N: usize> {
     Never,
     Always,
     OneOf(Vec<[u8; N]>),
     /// Matches the hexadecimal string.
-    Text(StringPredicateRef<'a>),
-}
-
-impl StringPredicateRef<'_> {
-    /// True if `text` matches. It must be valid UTF-8.
-    pub(super) fn matches(&self, text: &[u8]) -> bool {
-        match self {
-            Self::Value(predicate) => predicate.matches(text),
-            Self::Field(predicate) => predicate.matches_bytes(text),
-            Self::Typed(predicate) => predicate.matches_string(text),
-        }
-    }
+    Text,
 }
 
 impl ValuePredicate {
@@ -91,7 +72,7 @@ impl ValuePredicate {
                 Some([]) => IntPredicate::Never,
                 Some([int]) => IntPredicate::Within(*int, *int),
                 Some(ints) => IntPredicate::OneOf(ints),
-                None => IntPredicate::Text(StringPredicateRef::Value(text), None),
+                None => IntPredicate::Text(self, None),
             },
             Self::Number { min, max } => IntPredicate::WithinDoubles(*min, *max),
             Self::Int { min, max } => IntPredicate::Within(*min, *max),
@@ -103,13 +84,13 @@ impl ValuePredicate {
                     IntPredicate::WithinDoublesNonZero(min, max)
                 }
                 (None, Some((min, max))) => IntPredicate::WithinDoubles(min, max),
-                (None, None) => IntPredicate::Text(StringPredicateRef::Field(predicate), predicate.outcome_for_zero()),
+                (None, None) => IntPredicate::Text(self, predicate.outcome_for_zero()),
             },
             Self::Typed(predicate) => predicate.for_ints(),
         }
     }
 
-    pub(super) fn for_ids<const N: usize>(&self) -> IdPredicate<'_, N> {
+    pub(super) fn for_ids<const N: usize>(&self) -> IdPredicate<N> {
         match self {
             Self::Exists => IdPredicate::Always,
             Self::Is(AttrValue::Str(text)) => {
@@ -119,15 +100,15 @@ impl ValuePredicate {
                 Some(ExactMatchSet { strings, .. }) => {
                     IdPredicate::OneOf(strings.iter().filter_map(|t| canonical_id(t)).collect())
                 }
-                None => IdPredicate::Text(StringPredicateRef::Value(text)),
+                None => IdPredicate::Text,
             },
             Self::Field(predicate) => match predicate.exact_ids() {
                 Some(ids) => IdPredicate::OneOf(ids),
-                None => IdPredicate::Text(StringPredicateRef::Field(predicate)),
+                None => IdPredicate::Text,
             },
             Self::Typed(predicate) => match predicate.exact_strings() {
                 Some(strings) => IdPredicate::OneOf(strings.iter().filter_map(|text| canonical_id(text)).collect()),
-                None => IdPredicate::Text(StringPredicateRef::Typed(predicate)),
+                None => IdPredicate::Text,
             },
             Self::Is(_) | Self::Number { .. } | Self::Int { .. } => IdPredicate::Never,
         }
@@ -143,6 +124,14 @@ impl ValuePredicate {
             Self::Field(predicate) => predicate.matches_bytes(text),
             Self::Typed(predicate) => predicate.matches_string(text),
             Self::Is(_) | Self::Number { .. } | Self::Int { .. } => false,
+        }
+    }
+
+    /// Returns a number of bytes that every matching string has at least.
+    pub(super) fn min_length(&self) -> usize {
+        match self {
+            Self::Field(predicate) => predicate.min_length(),
+            _ => 0,
         }
     }
 
@@ -224,7 +213,7 @@ impl IntPredicate<'_> {
                 use std::fmt::Write as _;
                 scratch.clear();
                 let _ = write!(scratch, "{int}");
-                predicate.matches(scratch.as_bytes())
+                predicate.matches_string(scratch.as_bytes())
             }
         }
     }

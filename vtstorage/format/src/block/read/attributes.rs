@@ -9,6 +9,7 @@ use crate::block::pages::selection::{leading_rows, selected_pages, should_read_w
 use crate::block::pages::spill::SpillColumn;
 use crate::block::spilled_keys::ValueKinds;
 use crate::codec::PAGE_VALUES;
+use crate::compact_ints::CompactInts;
 use crate::rows::{LoadedColumn, LoadedRows, LoadedValues, RowSet};
 use common_model::span::{InstrumentationScope, SERVICE_NAME};
 use common_model::value::{AttrValue, find_path, map_keys};
@@ -92,20 +93,24 @@ impl BlockRows<'_> {
         field: &ColumnField,
         selection: &RowSet,
     ) -> Result<LoadedColumn, StorageError> {
+        let Some(LoadedColumn { rows, values }) = self.load_sparse_field(table, field, selection)? else {
+            return Ok(LoadedColumn {
+                rows: ALL_ROWS,
+                values: LoadedValues::Int(CompactInts::repeated(0, table.rows as usize)),
+            });
+        };
+        let values: Vec<i64> = match values {
+            LoadedValues::Int(values) => values.iter_signed().collect(),
+            LoadedValues::Const {
+                value: AttrValue::Int(value),
+                count,
+            } => vec![value; count],
+            _ => Vec::new(),
+        };
         let mut counts = vec![0i64; table.rows as usize];
-        if let Some(LoadedColumn { rows, values }) = self.load_sparse_field(table, field, selection)? {
-            let values: Vec<i64> = match values {
-                LoadedValues::Int(values) => values.iter_signed().collect(),
-                LoadedValues::Const {
-                    value: AttrValue::Int(value),
-                    count,
-                } => vec![value; count],
-                _ => Vec::new(),
-            };
-            for (row, value) in rows.row_numbers(values.len()).zip(values) {
-                if let Some(count) = counts.get_mut(row as usize) {
-                    *count = value;
-                }
+        for (row, value) in rows.row_numbers(values.len()).zip(values) {
+            if let Some(count) = counts.get_mut(row as usize) {
+                *count = value;
             }
         }
         Ok(LoadedColumn {
