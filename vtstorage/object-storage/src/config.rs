@@ -63,6 +63,10 @@ pub struct BucketConfig {
     /// Price of a million write or list requests to the bucket. Used for metrics
     #[arg(long = "bucket.pricePerMillionWrites", default_value_t = DEFAULT_PRICE_PER_MILLION_WRITES, value_name = "PRICE")]
     pub bucket_price_per_million_writes: f64,
+
+    /// Not a flag: the budget of the whole process.
+    #[arg(skip)]
+    pub memory_budget: MemoryBudget,
 }
 
 impl Default for BucketConfig {
@@ -78,6 +82,7 @@ impl Default for BucketConfig {
             bucket_max_requests_per_query: DEFAULT_MAX_REQUESTS_PER_QUERY,
             bucket_price_per_million_reads: DEFAULT_PRICE_PER_MILLION_READS,
             bucket_price_per_million_writes: DEFAULT_PRICE_PER_MILLION_WRITES,
+            memory_budget: MemoryBudget::default(),
         }
     }
 }
@@ -110,8 +115,10 @@ impl Default for BucketSizeLimits {
 }
 
 impl BucketConfig {
-    /// Lowers the size of the cache to its share of the budget, unless the operator has set it.
+    /// Sizes the query threads by the budget, and lowers the size of the cache to its share, unless the operator has
+    /// set it.
     pub fn apply_memory_budget(&mut self, budget: MemoryBudget, flags: &mut EffectiveFlags) {
+        self.memory_budget = budget;
         let share = budget.share(MemoryConsumer::BucketCache);
         flags.limit_default("bucket.cacheSize", &mut self.bucket_cache_size, share);
     }

@@ -96,12 +96,12 @@ impl QueryThreadPool {
         Ok(pool)
     }
 
-    /// Like [`Self::new`] with one thread per CPU, but throttled, for low-priority queries.
+    /// Like [`Self::new`], but throttled, for low-priority queries.
     ///
     /// # Errors
     /// Fails if a thread cannot be spawned.
-    pub fn throttled(name: &str, throttle: Arc<dyn PoolThrottle>) -> std::io::Result<Self> {
-        Self::start(name, cpus(), Some(throttle))
+    pub fn throttled(name: &str, threads: usize, throttle: Arc<dyn PoolThrottle>) -> std::io::Result<Self> {
+        Self::start(name, threads, Some(throttle))
     }
 
     /// Number of threads that run at a time.
@@ -184,10 +184,6 @@ impl QueryThreadPool {
             }
         });
     }
-}
-
-fn cpus() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 impl QueryThreadPoolInner {

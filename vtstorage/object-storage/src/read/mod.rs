@@ -110,13 +110,12 @@ impl BucketReader {
         let cache_bytes = config.bucket_cache_size.bytes() - prefetch_bytes;
         let permits = u32::try_from(prefetch_bytes >> 10).unwrap_or(u32::MAX);
         let throttle = Arc::<ColdWorkThrottle>::default();
+        let pool = QueryThreadPool::throttled("vt-bucket", config.memory_budget.query_threads(), throttle.clone());
         Ok(Self {
             caches: Mutex::new(Arc::new(BucketCaches::new(cache_bytes))),
             cache_bytes,
             prefetch_permits: Arc::new(Semaphore::new(permits as usize)),
-            pool: Arc::new(
-                QueryThreadPool::throttled("vt-bucket", throttle.clone()).map_err(background::thread_spawn_error)?,
-            ),
+            pool: Arc::new(pool.map_err(background::thread_spawn_error)?),
             throttle,
             pricing: RequestPricing::new(config),
             failed_reads: Arc::default(),
@@ -388,4 +387,20 @@ fn retain_visible_runs(engine: &Engine, mut query: BucketQuery) -> BucketQuery {
     let days = first_day..query.first_local_day;
     query.runs.retain(|run| run.spans > 0 && days.contains(&run.day));
     query
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use common_base::config::ByteSize;
+    use common_base::memory::{MemoryBudget, ProcessRole};
+
+    #[test]
+    fn little_memory_limits_the_threads_of_cold_queries() {
+        let config = BucketConfig {
+            memory_budget: MemoryBudget::new(ByteSize::mib(32), ProcessRole::Storage),
+            ..BucketConfig::default()
+        };
+        assert_eq!(BucketReader::new(&config).unwrap().pool.threads(), 1);
+    }
 }
