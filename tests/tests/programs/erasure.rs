@@ -162,6 +162,7 @@ fn a_filter_erases_only_what_a_search_with_it_finds() {
     for filter in [
         "options(global_filter=(kind:=3)) name:=get",
         "options(time_offset=1d) _time:1h",
+        "options(ignore_global_time_filter=true) name:=get",
     ] {
         let rejected = run_vtctl(&server, &["erase", "spans", "--logsql", filter, "--count=2", "--yes"]);
         assert!(rejected.stderr.contains("write them as conditions"), "{rejected:?}");
@@ -173,6 +174,9 @@ fn a_filter_erases_only_what_a_search_with_it_finds() {
     let start = later.to_string();
     let preview = run_vtctl_ok(&server, &["erase", "spans", "--logsql", &filter, "--start", &start]);
     assert!(preview.contains("No stored data matches"), "{preview}");
+    let filter = filter.replace("in(", "in(options(ignore_global_time_filter=true) ");
+    let preview = run_vtctl_ok(&server, &["erase", "spans", "--logsql", &filter, "--start", &start]);
+    assert!(!preview.contains("No stored data matches"), "{preview}");
 
     // Spans store the kind as a number, so without a translation this would match every span.
     run_vtctl_ok(

@@ -192,6 +192,14 @@ fn parse_erasure_filter(text: &str, context: &ParseContext) -> Result<LogsqlFilt
     if has_selecting_options {
         return Err("an erasure supports neither global_filter nor time_offset: write them as conditions".to_owned());
     }
+    // The time range always limits what is erased. The remaining options do not change which spans match.
+    if query.options.ignore_global_time_filter == Some(true) {
+        return Err(
+            "an erasure supports ignore_global_time_filter only in subqueries: omit start and end, or write them as \
+             conditions"
+                .to_owned(),
+        );
+    }
     query.adapt_to_spans().map_err(|error| error.to_string())?;
     Ok(query.filter)
 }
