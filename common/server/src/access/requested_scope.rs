@@ -1,11 +1,10 @@
 //! Decides which tenants and members a request reads, for all routes and protocols.
 
-use super::MCP_TEMPO_PATH;
 use super::permissions::{AccessRequirement, Permission};
 use super::rejection::AuthRejection;
 use crate::tenancy::{
-    AmbiguousName, IgnoredTenantName, MemberSelection, NameBindingError, QueryScope, ScopeError, TenantNameBinder,
-    TenantNameClaim, TenantRegistry, parse_tenant_list, tenant_from_headers, tenant_name,
+    IgnoredTenantName, MemberSelection, NameBindingError, QueryScope, ScopeError, TenantNameBinder, TenantNameClaim,
+    TenantRegistry, parse_tenant_list, tenant_from_headers, tenant_name,
 };
 use axum::http::{Extensions, HeaderMap, Uri};
 use common_model::ids::TenantId;
@@ -37,8 +36,7 @@ impl RequestedScope {
         if requirement == AccessRequirement::Permission(Permission::Insert) {
             return Ok(scope);
         }
-        let listed = parse_tenant_list(headers, known, ambiguous_name_at(uri.path()));
-        scope.tenants = listed.map_err(AuthRejection::invalid)?;
+        scope.tenants = parse_tenant_list(headers, known).map_err(AuthRejection::invalid)?;
         if requirement == AccessRequirement::MultiTenantSelect {
             scope.members = MemberSelection::All;
         } else if scope.tenants.len() > 1 {
@@ -105,16 +103,6 @@ impl RequestedScope {
     }
 }
 
-/// Clients rely on both meanings: Tempo's API splits every name, and the other APIs accept names with a `|`.
-fn ambiguous_name_at(path: &str) -> AmbiguousName {
-    let is_tempo_api = path.starts_with("/select/tempo/") || path.starts_with("/tempopb.StreamingQuerier/");
-    if is_tempo_api && path != MCP_TEMPO_PATH {
-        AmbiguousName::IsList
-    } else {
-        AmbiguousName::IsTenant
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -122,7 +110,7 @@ mod tests {
     use axum::http::HeaderValue;
 
     #[test]
-    fn only_the_tempo_api_splits_the_name_of_a_tenant() {
+    fn no_api_splits_the_name_of_a_tenant() {
         let file = r#"tenant = [
             { id = "1", names = ["a"] },
             { id = "2", names = ["b"] },
@@ -136,10 +124,11 @@ mod tests {
             let scope = RequestedScope::parse(AccessRequirement::MultiTenantSelect, &uri, &headers, Some(&known));
             scope.unwrap().tenants
         };
-        for path in ["/select/tempo/api/search", "/tempopb.StreamingQuerier/Search"] {
-            assert_eq!(listed_at(path), [TenantId::new(1, 0), TenantId::new(2, 0)], "{path}");
-        }
-        for path in ["/select/logsql/query", "/select/jaeger/api/traces", MCP_TEMPO_PATH] {
+        for path in [
+            "/select/tempo/api/search",
+            "/tempopb.StreamingQuerier/Search",
+            "/select/logsql/query",
+        ] {
             assert!(listed_at(path).is_empty(), "{path}");
         }
         assert_eq!(resolve_tenant(&headers, Some(&known)), Ok(Some(TenantId::new(3, 0))));

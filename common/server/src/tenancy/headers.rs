@@ -45,13 +45,6 @@ pub enum TenantError {
 #[derive(Clone, Copy, Debug)]
 pub struct IgnoredTenantName;
 
-/// What `a|b` means if a tenant has exactly that name.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum AmbiguousName {
-    IsTenant,
-    IsList,
-}
-
 /// Returns the first value of `header` that lists tenants.
 fn find_list<'h>(headers: &'h HeaderMap, header: &str) -> Option<Cow<'h, str>> {
     let mut values = headers.get_all(header).into_iter().map(HeaderValue::as_bytes);
@@ -69,13 +62,12 @@ fn find_list<'h>(headers: &'h HeaderMap, header: &str) -> Option<Cow<'h, str>> {
 pub(crate) fn parse_tenant_list(
     headers: &HeaderMap,
     tenants: Option<&TenantRegistry>,
-    ambiguous: AmbiguousName,
 ) -> Result<Vec<TenantId>, TenantError> {
     let (mut list, own_headers) = if ID_HEADERS.iter().any(|header| find_list(headers, header).is_some()) {
         let present = ID_HEADERS.iter().filter(|header| headers.contains_key(**header));
         (parse_id_list(headers)?, present.count())
     } else {
-        (parse_name_list(headers, tenants, ambiguous)?, 1)
+        (parse_name_list(headers, tenants)?, 1)
     };
     let values = TENANT_HEADERS.iter().flat_map(|header| headers.get_all(*header));
     if !list.is_empty() && values.count() > own_headers {
@@ -111,11 +103,7 @@ fn parse_numbers(headers: &HeaderMap, header: &str) -> Option<Vec<u32>> {
     entries.map(|entry| entry.trim().parse().ok()).collect()
 }
 
-fn parse_name_list(
-    headers: &HeaderMap,
-    tenants: Option<&TenantRegistry>,
-    ambiguous: AmbiguousName,
-) -> Result<Vec<TenantId>, TenantError> {
+fn parse_name_list(headers: &HeaderMap, tenants: Option<&TenantRegistry>) -> Result<Vec<TenantId>, TenantError> {
     let mut candidates = NAME_HEADERS.into_iter().zip(NAME_HEADER_LABELS);
     let Some((list, label)) = candidates.find_map(|(header, label)| Some((find_list(headers, header)?, label))) else {
         return Ok(Vec::new());
@@ -124,7 +112,8 @@ fn parse_name_list(
     let Some(tenants) = tenants else {
         return Ok(Vec::new());
     };
-    if ambiguous == AmbiguousName::IsTenant && tenants.by_name(list.trim()).is_some() {
+    // A proxy that confines its client to the tenant `a|b` must not give it `a` and `b`.
+    if tenants.by_name(list.trim()).is_some() {
         return Ok(Vec::new());
     }
     list.split('|')
@@ -216,10 +205,6 @@ mod tests {
         headers
     }
 
-    fn parse_list(headers: &HeaderMap, tenants: Option<&TenantRegistry>) -> Result<Vec<TenantId>, TenantError> {
-        parse_tenant_list(headers, tenants, AmbiguousName::IsTenant)
-    }
-
     #[test]
     fn each_number_defaults_to_zero() {
         for (pairs, tenant) in [
@@ -246,7 +231,7 @@ mod tests {
     fn several_tenants_are_named_in_one_header() {
         let file = "[[tenant]]\nid = \"1:0\"\nnames = [\"a\", \"z\"]\n[[tenant]]\nid = \"2:0\"\nnames = [\"b\"]";
         let tenants: TenantRegistry = file.parse().unwrap();
-        let parse = |pairs: &[(&'static str, &'static str)]| parse_list(&headers(pairs), Some(&tenants));
+        let parse = |pairs: &[(&'static str, &'static str)]| parse_tenant_list(&headers(pairs), Some(&tenants));
         let both = vec![TenantId::new(1, 0), TenantId::new(2, 0)];
         assert_eq!(parse(&[("x-scope-orgid", "a|b|z")]), Ok(both));
         assert_eq!(parse(&[("x-scope-orgid", "a")]), Ok(Vec::new()));
@@ -300,7 +285,7 @@ mod tests {
             Ok(Some(one))
         );
         assert_eq!(
-            parse_list(&tenant_header("münchen|東京".as_bytes()), Some(&tenants)),
+            parse_tenant_list(&tenant_header("münchen|東京".as_bytes()), Some(&tenants)),
             Ok(vec![one, other])
         );
         let latin = resolve_tenant(&tenant_header(b"m\xfcnchen"), Some(&tenants));
@@ -311,11 +296,11 @@ mod tests {
     fn each_header_lists_only_its_own_part_of_an_id() {
         let tenants: TenantRegistry = "[[tenant]]\nid = \"1:0\"\nnames = [\"a\"]".parse().unwrap();
         let as_names = headers(&[("x-scope-orgid", "1:0|2:0")]);
-        assert_eq!(parse_list(&as_names, None), Ok(Vec::new()));
+        assert_eq!(parse_tenant_list(&as_names, None), Ok(Vec::new()));
         let unknown = TenantError::UnknownName("X-Scope-OrgID");
-        assert_eq!(parse_list(&as_names, Some(&tenants)), Err(unknown));
+        assert_eq!(parse_tenant_list(&as_names, Some(&tenants)), Err(unknown));
 
-        let parse = |pairs: &[(&'static str, &'static str)]| parse_list(&headers(pairs), Some(&tenants));
+        let parse = |pairs: &[(&'static str, &'static str)]| parse_tenant_list(&headers(pairs), Some(&tenants));
         for (accounts, projects, expected) in [
             ("1|2|1", "", Ok([(1, 0), (2, 0)])),
             ("1|2", "0|3", Ok([(1, 0), (2, 3)])),
@@ -339,7 +324,7 @@ mod tests {
     fn a_list_has_a_limited_number_of_ids() {
         let list = HeaderValue::try_from(["1"; MAX_LISTED_IDS + 1].join("|")).unwrap();
         let headers = HeaderMap::from_iter([(HeaderName::from_static(ACCOUNT_HEADER), list)]);
-        assert_eq!(parse_list(&headers, None), Err(TenantError::TooManyIds));
+        assert_eq!(parse_tenant_list(&headers, None), Err(TenantError::TooManyIds));
     }
 
     #[test]

@@ -18,7 +18,7 @@ pub use file::{ByteRateError, TenantLimits, TenantRegistry, TenantsFileError};
 pub use headers::{
     ACCOUNT_HEADER, IgnoredTenantName, PROJECT_HEADER, TENANT_HEADERS, TenantError, resolve_tenant, tenant_from_headers,
 };
-pub(crate) use headers::{AmbiguousName, parse_tenant_list, tenant_name};
+pub(crate) use headers::{parse_tenant_list, tenant_name};
 pub use limiter::{LimitReached, TenantLimiter, TenantQueryPermit};
 pub use pattern::{TenantPattern, TenantPatternError};
 pub use rates::ClusterRateUsage;
