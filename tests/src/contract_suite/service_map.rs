@@ -311,6 +311,29 @@ pub async fn databases_do_not_share_nodes(harness: &StoreHarness) {
     let series = metric_edges(harness, "server=~'host.*'").await;
     assert_eq!(Vec::from_iter(series.keys()), ["shop>host (5432)", "shop>host (6379)"]);
 
+    // Without a port, the system tells the databases of a host apart. One that reports its default port stays one node.
+    let redis = ("db.system", "redis");
+    let on_host = |number, system, host| query_span(number, &[system, ("server.address", host)]);
+    let without_ports = [
+        on_host(22, postgres, "localhost"),
+        on_host(23, redis, "localhost"),
+        on_host(24, redis, "shared"),
+        query_span(25, &[postgres, ("server.address", "shared"), ("server.port", "5432")]),
+        on_host(26, postgres, "pg"),
+    ];
+    let map = write_and_query_edges(harness, &without_ports).await;
+    let series = metric_edges(harness, "").await;
+    for (edge, calls) in [
+        ("shop>localhost (postgresql)", 1),
+        ("shop>localhost (redis)", 1),
+        ("shop>shared (redis)", 1),
+        ("shop>shared (5432)", 1),
+        ("shop>pg", 2),
+    ] {
+        assert_eq!(call_counts(&map[edge]), [calls, 0], "{edge}");
+        assert_eq!(series[edge], calls, "{edge}");
+    }
+
     // Systems have other names in newer conventions.
     let renamed = [
         query_span(30, &[("db.system", "mssql"), ("db.name", "x")]),

@@ -42,7 +42,8 @@ fn format_id(kind: RollupKind) -> [u8; 8] {
     // it affects.
     let version = match kind {
         RollupKind::Spans => 10,
-        RollupKind::Calls | RollupKind::Errors => 11,
+        RollupKind::Errors => 11,
+        RollupKind::Calls => 12,
     };
     buckets::fingerprint().wrapping_add(version).to_le_bytes()
 }

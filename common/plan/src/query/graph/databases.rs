@@ -9,13 +9,30 @@ use hashbrown::HashSet;
 use std::collections::BTreeMap;
 
 /// In the results of stores, separates a name from the qualifier that it gets only if another database has that name:
-/// the system after a database's own name, or the default port after a host.
+/// the default port after a host, or the system after a host without a port or after a database's own name.
 const QUALIFIER_SEPARATOR: &str = " · ";
 
-/// The default ports of common databases, and of HTTP. Clients may omit them, so a name includes them only if its host has
-/// several.
-const DEFAULT_PORTS: [u16; 15] = [
-    80, 443, 1_433, 1_521, 3_306, 5_432, 6_379, 7_687, 8_123, 9_000, 9_042, 9_200, 11_211, 26_257, 27_017,
+/// The default ports of common databases and of HTTP, each with the systems that use it. Clients may omit them, so a name
+/// includes them only if its host has several databases.
+const DEFAULT_PORTS: [(&str, &[&str]); 15] = [
+    ("80", &["elasticsearch", "opensearch"]),
+    (
+        "443",
+        &["aws.dynamodb", "azure.cosmosdb", "elasticsearch", "opensearch"],
+    ),
+    ("1433", &["microsoft.sql_server"]),
+    ("1521", &["oracle.db"]),
+    ("3306", &["mariadb", "mysql"]),
+    ("5432", &["postgresql"]),
+    ("6379", &["redis", "valkey"]),
+    ("7687", &["neo4j"]),
+    ("8123", &["clickhouse"]),
+    ("9000", &["clickhouse"]),
+    ("9042", &["cassandra"]),
+    ("9200", &["elasticsearch", "opensearch"]),
+    ("11211", &["memcached"]),
+    ("26257", &["cockroachdb"]),
+    ("27017", &["mongodb"]),
 ];
 
 /// The systems that OpenTelemetry has renamed: each value of `db.system`, and that of `db.system.name`.
@@ -46,21 +63,40 @@ pub(super) fn current_system_name(system: &str) -> &str {
 
 /// Returns the name that a store gives to a database without a peer service. Only `name` must not be empty.
 pub fn stored_database_name(name: &str, system: &str, host: &str, port: &str) -> String {
+    if host.is_empty() {
+        return with_system(name, if system == name { "" } else { system });
+    }
+    if port.is_empty() {
+        return with_system(host, system);
+    }
     let ends_with_port = host.rsplit_once(':').is_some_and(|(_, end)| end == port);
-    let needs_port = !host.is_empty() && !ends_with_port && !is_loopback(host);
-    if let Some(number) = port.parse::<u16>().ok().filter(|number| needs_port && *number != 0) {
-        if DEFAULT_PORTS.contains(&number) {
-            format!("{host}{QUALIFIER_SEPARATOR}{number}")
-        } else {
-            qualified_name(host, port)
-        }
-    } else if !host.is_empty() {
-        with_loopback_port(host.to_owned(), || (!port.is_empty()).then(|| port.to_owned()))
-    } else if system.is_empty() || system == name {
+    let is_valid_port = port.parse::<u16>().is_ok_and(|number| number != 0);
+    if ends_with_port || is_loopback(host) {
+        with_loopback_port(host.to_owned(), || Some(port.to_owned()))
+    } else if !is_valid_port {
+        with_system(host, system)
+    } else if DEFAULT_PORTS.iter().any(|(default, _)| *default == port) {
+        format!("{host}{QUALIFIER_SEPARATOR}{port}")
+    } else {
+        qualified_name(host, port)
+    }
+}
+
+fn with_system(name: &str, system: &str) -> String {
+    if system.is_empty() {
         name.to_owned()
     } else {
         format!("{name}{QUALIFIER_SEPARATOR}{system}")
     }
+}
+
+/// True if the qualifiers of one name stand for different databases. A system and its default port do not, because only
+/// some clients of a database may report its port.
+fn are_several_databases(qualifiers: &HashSet<&str>) -> bool {
+    let has_system_and_its_port = DEFAULT_PORTS
+        .iter()
+        .any(|(port, systems)| qualifiers.contains(port) && systems.iter().any(|system| qualifiers.contains(system)));
+    qualifiers.len() > 1 + usize::from(has_system_and_its_port)
 }
 
 /// Returns the name of a database that shares `name` with another node.
@@ -140,7 +176,7 @@ fn changed_names(groups: &AggregateGroups) -> BTreeMap<String, String> {
         let current = current_system_name(stored);
         let stored = if databases.contains(current) { current } else { stored };
         let (name, qualifier) = stored.split_once(QUALIFIER_SEPARATOR).unwrap_or((stored, ""));
-        if !qualifier.is_empty() && qualifiers.get(name).is_some_and(|all| all.len() > 1) {
+        if !qualifier.is_empty() && qualifiers.get(name).is_some_and(are_several_databases) {
             qualified_name(name, current_system_name(qualifier))
         } else if services.contains(name) {
             qualified_name(name, DATABASE_QUALIFIER)

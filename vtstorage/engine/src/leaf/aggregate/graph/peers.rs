@@ -24,10 +24,11 @@ pub(super) fn set_peers(
     source: &mut dyn RowSource,
     matched: &MatchedRows<'_>,
 ) -> Result<(), StorageError> {
+    let mut system_columns = Vec::new();
     for key in DATABASE_KEYS.iter().rev() {
         for column in [Column::span(*key), Column::resource(*key)] {
             let codes = spans.load_codes(source, matched, &unbucketed_key(column))?;
-            for_each_named(spans, first, codes, |node, name| {
+            for_each_named(spans, first, codes.as_deref(), |node, name| {
                 if node.is_outgoing() {
                     node.is_database = true;
                     node.peer = name;
@@ -35,12 +36,13 @@ pub(super) fn set_peers(
                     node.peer = name;
                 }
             });
+            system_columns.extend(codes.filter(|_| DATABASE_SYSTEM_KEYS.contains(key)));
         }
     }
-    set_database_names(spans, first, source, matched)?;
+    set_database_names(spans, first, source, matched, &system_columns)?;
     if spans.names_by_address {
         let peers = spans.key_codes_or_load(first, source, matched, &unbucketed_key(DerivedField::Peer.column()))?;
-        for_each_named(spans, first, peers, |node, name| {
+        for_each_named(spans, first, peers.as_deref(), |node, name| {
             if node.kind == SpanKind::CLIENT && !node.is_database {
                 node.peer_is_address = true;
                 node.peer = name;
@@ -49,7 +51,7 @@ pub(super) fn set_peers(
     }
     for key in PEER_SERVICE_KEYS.iter().rev() {
         let peers = spans.load_codes(source, matched, &unbucketed_key(Column::span(*key)))?;
-        for_each_named(spans, first, peers, |node, name| {
+        for_each_named(spans, first, peers.as_deref(), |node, name| {
             if node.is_outgoing() || is_called_root(node) {
                 node.peer_is_address = false;
                 node.peer = name;
@@ -59,12 +61,14 @@ pub(super) fn set_peers(
     Ok(())
 }
 
-/// Replaces the own name of each database with its [`stored_database_name`].
+/// Replaces the own name of each database with its [`stored_database_name`]. `system_columns` have one code per span,
+/// and are in ascending priority.
 fn set_database_names(
     spans: &mut GraphSpanList,
     first: usize,
     source: &mut dyn RowSource,
     matched: &MatchedRows<'_>,
+    system_columns: &[Vec<u32>],
 ) -> Result<(), StorageError> {
     let mut database_rows = RowSet::empty(matched.rows.row_count());
     let mut indexes = Vec::new();
@@ -86,24 +90,13 @@ fn set_database_names(
             }
         }
     };
-    let [mut hosts, mut systems, mut ports] = std::array::from_fn(|_| vec![MISSING_CODE; indexes.len()]);
+    let [mut hosts, mut ports] = std::array::from_fn(|_| vec![MISSING_CODE; indexes.len()]);
     let servers = spans.load_codes(source, matched, &unbucketed_key(Column::span(SERVER_ADDRESS_KEY)))?;
     fill(&mut hosts, servers);
     if hosts.contains(&MISSING_CODE) {
         fill(&mut hosts, address_codes(spans, source, matched)?);
         for column in OLD_HOST_KEYS.map(Column::span) {
             fill(&mut hosts, spans.load_codes(source, matched, &unbucketed_key(column))?);
-        }
-    }
-    if hosts.contains(&MISSING_CODE) {
-        for column in DATABASE_SYSTEM_KEYS
-            .into_iter()
-            .flat_map(|key| [Column::resource(key), Column::span(key)])
-        {
-            fill(
-                &mut systems,
-                spans.load_codes(source, matched, &unbucketed_key(column))?,
-            );
         }
     }
     for column in PORT_KEYS.map(Column::span) {
@@ -115,7 +108,11 @@ fn set_database_names(
     let mut names: HashMap<[u32; 4], u32> = HashMap::new();
     for (call, index) in indexes.into_iter().enumerate() {
         let node = &mut spans.nodes[index];
-        let parts = [node.peer, systems[call], hosts[call], ports[call]];
+        let mut systems = system_columns
+            .iter()
+            .filter_map(|codes| codes.get(index - first).copied());
+        let system = systems.rfind(|code| is_name(*code)).unwrap_or(MISSING_CODE);
+        let parts = [node.peer, system, hosts[call], ports[call]];
         node.peer = *names.entry(parts).or_insert_with(|| {
             let [name, system, host, port] = parts.map(|code| spans.values.text(code));
             let name = stored_database_name(&name, &system, &host, &port);
@@ -133,11 +130,13 @@ fn is_called_root(node: &GraphSpan) -> bool {
 fn for_each_named(
     spans: &mut GraphSpanList,
     first: usize,
-    codes: Option<Vec<u32>>,
+    codes: Option<&[u32]>,
     mut set: impl FnMut(&mut GraphSpan, u32),
 ) {
     let nodes = spans.nodes.get_mut(first..).debug_unwrap_or_default().iter_mut();
-    let named = nodes.zip(codes.unwrap_or_default()).filter(|(_, code)| is_name(*code));
+    let named = nodes
+        .zip(codes.unwrap_or_default().iter().copied())
+        .filter(|(_, code)| is_name(*code));
     named.for_each(|(node, name)| set(node, name));
 }
 
