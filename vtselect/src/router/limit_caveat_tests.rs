@@ -3,7 +3,7 @@
 use crate::SelectConfig;
 use crate::router::http_router;
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use common_memory_store::MemoryStore;
 use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
@@ -78,6 +78,7 @@ async fn values_of_events_are_marked_if_some_events_were_not_read() {
     for (count, span_count, expected) in [(4, 200, ""), (5, 199, ""), (5, 200, "limit_reached")] {
         let event = SpanEvent {
             name: "retry".into(),
+            attributes: vec![Attribute::new("attempt", 1i64)],
             ..SpanEvent::default()
         };
         let spans = (0..span_count).map(|number| Span {
@@ -86,10 +87,30 @@ async fn values_of_events_are_marked_if_some_events_were_not_read() {
         });
         let router = serve(&Vec::from_iter(spans)).await;
         assert_eq!(
-            caveats(&router, "tempo/api/v2/search/tag/event:name/values").await,
+            caveats(&router, "tempo/api/v2/search/tag/event.attempt/values").await,
             expected
         );
+        assert_eq!(caveats(&router, "tempo/api/v2/search/tag/event:name/values").await, "");
     }
+}
+
+#[tokio::test]
+async fn names_of_later_events_are_listed_from_all_spans() {
+    let event = |name: &str| SpanEvent {
+        name: name.into(),
+        ..SpanEvent::default()
+    };
+    let mut spans = Vec::from_iter((0..300).map(|number| Span {
+        events: vec![event("retry"); 5],
+        ..span(number, "shop")
+    }));
+    spans[0].start = spans[0].start.saturating_sub(Duration::from_secs(60));
+    spans[0].events.push(event("gave up"));
+    let request = Request::get("/select/tempo/api/v2/search/tag/event:name/values").body(Body::empty());
+    let response = serve(&spans).await.oneshot(request.unwrap()).await.unwrap();
+    let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
+    let body = String::from_utf8_lossy(&body);
+    assert!(body.contains("gave up"), "{body}");
 }
 
 #[tokio::test]

@@ -17,7 +17,7 @@ use common_plan::query::states::StateList;
 use common_plan::query::{
     AggregateFunction, AggregateGroups, AggregateQuery, CatalogQuery, Column, ColumnAccess as _, EventField, GroupKey,
     GroupKeyValue, LinkField, Predicate, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection,
-    RowsQuery, ScanStats, SpanField, SpanFilter,
+    RowsQuery, ScanStats, SpanField, SpanFilter, TextMatch,
 };
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
@@ -34,7 +34,7 @@ use vtselect_traceql::{parse_attribute, parse_unfinished};
 const DEFAULT_LIMIT: usize = 1_000;
 /// Storage groups by one event or link at a time, so it counts the values of only this many per span.
 const MAX_EVENTS_OR_LINKS: u32 = 4;
-/// The values of later ones are read from this many of the newest spans that have any.
+/// The values of later ones are read from this many spans at a time.
 const MAX_SPANS_WITH_MORE_ITEMS: usize = 200;
 /// With more services than this, span names are not read from the catalog, which needs one query per service.
 const MAX_CATALOG_SERVICES: usize = 100;
@@ -201,7 +201,15 @@ async fn fetch_tag_values(
         }
     }
     if let Some((column, has_more)) = later_items {
-        add_later_values(api, call, &column, span_filter.and(has_more), &mut counts).await?;
+        add_later_values(
+            api,
+            call,
+            &column,
+            span_filter.and(has_more),
+            hints.enough_groups,
+            &mut counts,
+        )
+        .await?;
     }
     let mut values: Vec<((&'static str, String), u64)> = counts.into_iter().collect();
     // Many distinct arrays can stop the scan, although they have few distinct elements.
@@ -242,12 +250,14 @@ fn unread_items(column: &Column) -> Option<(Column, SpanFilter)> {
     Some((any_item.clone(), exists(any_item).and(exists(first_unread))))
 }
 
-/// Adds the values that `counts` lacks, from all items of the newest spans that match.
+/// Adds the values that `counts` lacks, from all items of the spans that match, until it has more than `enough`. After the
+/// newest spans, it reads only those with a string that is still unknown.
 async fn add_later_values(
     api: &TempoApi,
     call: &TempoCall,
     column: &Column,
     filter: SpanFilter,
+    enough: usize,
     counts: &mut HashMap<(&'static str, String), u64>,
 ) -> Result<(), TempoApiError> {
     let shape = QueryShape::Rows(RowsQuery {
@@ -255,23 +265,41 @@ async fn add_later_values(
         order: RowOrder::Newest,
         limit: Some(MAX_SPANS_WITH_MORE_ITEMS),
     });
-    let output = call.run_plan(api, call.recent_plan(filter, shape)?).await?;
-    let spans = ResultRowBatch::into_spans(output.result.into_rows()?);
-    if spans.len() >= MAX_SPANS_WITH_MORE_ITEMS {
-        report_limit(&format!(
-            "after a span's first {MAX_EVENTS_OR_LINKS} events or links, only the values of the newest spans are listed"
-        ));
+    let mut plan = call.recent_plan(filter.clone(), shape)?;
+    let session = call.begin_session(api).await?;
+    let mut strings = BTreeSet::new();
+    while counts.len() <= enough {
+        let spans = ResultRowBatch::into_spans(session.run_plan(plan.clone()).await?.into_rows()?);
+        let known_strings = strings.len();
+        let mut has_other_types = false;
+        for span in &spans {
+            span.any_value(column, &mut |value| {
+                let value = value.to_value();
+                strings.extend(value.as_str().map(Arc::<str>::from));
+                has_other_types |= value.as_str().is_none();
+                let mut buffer = String::new();
+                for typed in typed_values(GroupKeyValue::from_value(column, &value, &mut buffer)) {
+                    counts.entry(typed).or_insert(1);
+                }
+                false
+            });
+        }
+        if spans.len() < MAX_SPANS_WITH_MORE_ITEMS {
+            break;
+        }
+        if has_other_types {
+            report_limit(&format!(
+                "after a span's first {MAX_EVENTS_OR_LINKS} events or links, values other than strings are listed only \
+                 from the newest spans"
+            ));
+        }
+        if strings.len() == known_strings {
+            break;
+        }
+        let is_unknown = Predicate::Unlike(TextMatch::In(strings.iter().cloned().collect()));
+        plan.filter = filter.clone().and(SpanFilter::Test(column.clone(), is_unknown));
     }
-    for span in &spans {
-        span.any_value(column, &mut |value| {
-            let value = value.to_value();
-            let mut buffer = String::new();
-            for typed in typed_values(GroupKeyValue::from_value(column, &value, &mut buffer)) {
-                counts.entry(typed).or_insert(1);
-            }
-            false
-        });
-    }
+    session.finish();
     Ok(())
 }
 
