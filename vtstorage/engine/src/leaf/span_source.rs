@@ -192,9 +192,15 @@ impl Leaf<'_> {
         if !context.is_for_erasure() {
             plan.range = self.0.visible_range(plan.tenant, plan.range);
         }
-        // The catalog is not partitioned by slot.
-        let required_extent = Some(&extent).filter(|_| !matches!(plan.shape, QueryShape::Catalog(_)));
+        let lists_tenants = matches!(plan.shape, QueryShape::Usage(_)) && context.is_names_only();
+        // Neither the catalog nor the list of tenants is partitioned by slot.
+        let ignores_extent = lists_tenants || matches!(plan.shape, QueryShape::Catalog(_));
+        let required_extent = Some(&extent).filter(|_| !ignores_extent);
         let (view, is_incomplete) = view_for_plan(self.0, &plan, &context, required_extent);
+        if is_incomplete && lists_tenants {
+            // The select node accepts usage that is not in sync. Only an error makes it rely on the other replicas.
+            mark_partial_or_fail(&context)?;
+        }
         if is_incomplete {
             corruption.set();
         }
@@ -286,9 +292,10 @@ impl SpanSource for Engine {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::testing::{all_spans_query, message, open, spans, write};
+    use crate::store::testing::{all_spans_query, message, noon, open, quarantine_one_block, spans, write};
     use common_cluster::{ExtentRange, SlotSet};
     use common_model::ids::Epoch;
+    use common_plan::contract::PlanHints;
     use common_plan::query::QueryResult;
 
     fn extent(epochs: (u32, u32)) -> Extent {
@@ -330,6 +337,29 @@ mod tests {
             let limit = prepared.query.max_trace_duration;
             assert_eq!(limit.map(|limit| limit.as_secs() / 3_600), hours);
         }
+    }
+
+    #[tokio::test]
+    async fn a_node_with_damaged_spans_reports_its_usage_but_lists_no_tenants() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = open(dir.path(), &[]);
+        write(&engine, message("shop", spans(0, 50, 3))).await.unwrap();
+        engine.force_flush().await.unwrap();
+        let responds = |names_only| {
+            let context = QueryContext::unlimited().with_hints(PlanHints {
+                names_only,
+                ..PlanHints::default()
+            });
+            let no_slots = Extent {
+                slots: 16,
+                ranges: Vec::new(),
+            };
+            let plan = QueryPlan::disk_usage(TenantId::default());
+            Leaf(&engine).prepare_within(plan, no_slots, context).is_ok()
+        };
+        assert!(responds(true));
+        quarantine_one_block(&engine, noon().day()).await;
+        assert!(responds(false) && !responds(true));
     }
 
     #[tokio::test]
