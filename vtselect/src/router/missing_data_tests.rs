@@ -257,6 +257,16 @@ async fn searches_and_lists_fail_in_formats_whose_clients_show_no_warning() {
     }
 }
 
+/// Otherwise an import of old days would disable the search forms, although searches of other days are exact.
+#[tokio::test]
+async fn lists_of_all_days_stay_available_if_spans_are_omitted() {
+    let router = serve(Some(CaveatReason::OmittedData), AllowPartial::default()).await;
+    for path in ["jaeger/api/services", "jaeger/api/services/shop/operations"] {
+        let reply = get(&router, path).await;
+        assert!(reply.status == 200 && reply.headers.contains(CAUSE), "{path}");
+    }
+}
+
 #[tokio::test]
 async fn rows_that_lack_data_fail_unless_the_client_opts_in() {
     let router = serve(Some(CaveatReason::OmittedData), AllowPartial::default()).await;
