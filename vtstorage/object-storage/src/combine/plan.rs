@@ -4,6 +4,7 @@ use super::blocks::{IdRecords, SourceBlock, id_hash, read_records};
 use crate::error::BucketError;
 use crate::write::BucketWorker;
 use common_model::ids::TenantId;
+use common_model::otlp::encode::protobuf;
 use common_model::span::Span;
 use common_model::span::dedup::deduplicate;
 use std::collections::BTreeSet;
@@ -61,7 +62,9 @@ pub(super) struct MergedId {
 
 impl MergedId {
     pub(super) fn is_changed(&self) -> bool {
-        self.spans != self.stored.spans
+        // A span with a NaN does not equal itself, but its encoding does.
+        let encode = |spans: &[Span]| Vec::from_iter(spans.chunks(1).map(protobuf));
+        self.spans != self.stored.spans && encode(&self.spans) != encode(&self.stored.spans)
     }
 }
 

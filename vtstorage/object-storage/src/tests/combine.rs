@@ -165,6 +165,26 @@ async fn a_run_has_a_local_span_only_if_the_local_record_adds_nothing() {
 }
 
 #[tokio::test]
+async fn a_copy_of_a_span_with_a_nan_needs_no_write() {
+    let spans = [Span {
+        attributes: vec![Attribute::new("ratio", f64::NAN)],
+        ..record(1, "job", 40, StatusCode::OK, &[])
+    }];
+    let fixture = BucketFixture::new();
+    let bucket = fixture.open_directory_bucket();
+    let runs = [upload(&bucket, TenantId(0), &spans, 1).await];
+    let copy = upload(&bucket, TenantId(0), &spans, 2).await;
+    testing::write_spans(&fixture.engine, &spans).await;
+
+    let read_only = bucket.read_only();
+    let has_span = read_only.has_local_spans(&fixture.engine, TODAY, Extent::all(SLOTS), &runs);
+    assert!(has_span.await.unwrap());
+    let combined = read_only.combine(&runs, &copy, &writer(3)).await.unwrap();
+    assert_eq!(combined.existing, runs);
+    assert!(combined.added.is_empty());
+}
+
+#[tokio::test]
 async fn an_import_in_another_order_is_not_read_once_per_step() {
     const BLOCKS: u64 = 64;
     let cloud = CloudFixture::s3().await;
