@@ -475,6 +475,9 @@ impl LeafQuery {
                 SlotRowSelection::Some(kept) => rows.restrict(kept),
                 SlotRowSelection::Nothing => return Ok(T::default()),
             }
+            if let Some(filters) = &self.group_filters {
+                filters.rule_out_texts(block, rows);
+            }
             read(rows)
         })
     }

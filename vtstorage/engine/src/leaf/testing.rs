@@ -1,7 +1,9 @@
 //! Generates random spans, filters and plans, from domains small enough that filters match some of the spans.
 
+mod filtered_group;
 mod filters;
 
+pub(crate) use filtered_group::FilteredGroup;
 pub(crate) use filters::{filter, filter_or_search, single_column};
 
 use bytes::Bytes;

@@ -22,6 +22,7 @@ use crate::compact_ints::CompactInts;
 use common_model::ids::{SpanId, TenantId, TraceId};
 use common_model::span::Span;
 use common_model::value::{AttrValue, Attribute};
+use common_plan::query::text_filter::TextFilter;
 use common_plan::query::{AttrLevel, AttrOwner, Column};
 use std::ops::Range;
 use std::sync::Arc;
@@ -208,6 +209,12 @@ pub trait RowSource {
     /// Returns false only if statistics or filters alone prove that no row has a value in `column` whose string form is
     /// `text`. Much cheaper than [`Self::load`].
     fn may_contain(&mut self, column: &Column, text: &str) -> Result<bool, StorageError>;
+
+    /// Returns false only if `filter` is known to match no value outside the fixed fields: the ids, times and numbers
+    /// that are no attributes.
+    fn may_have_text(&self, _filter: &TextFilter) -> bool {
+        true
+    }
 
     /// Returns false only if statistics alone prove that no row has a number between `min` and `max`.
     fn may_be_within(&mut self, column: &Column, min: f64, max: f64) -> bool;

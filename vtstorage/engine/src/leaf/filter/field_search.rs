@@ -14,6 +14,7 @@ use common_plan::query::{
     displays_zero_values, double_text,
 };
 use common_plan::schedule::{maybe_yield, with_memory_scope};
+use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::batch::CellKind;
 use vtstorage_format::rows::{AttributeColumn, LoadedColumn, LoadedValues, RowSet, RowSource};
@@ -24,7 +25,7 @@ const SPANS_PER_READ: usize = 256;
 /// A [`FieldSearch`] compiled for one query.
 #[derive(Clone, Debug)]
 pub(super) struct FieldSearchCondition {
-    pub(super) filter: TextFilter,
+    pub(super) filter: Arc<TextFilter>,
     compiled: CompiledTextFilter,
     /// The columns of the search that can match.
     columns: Vec<Column>,
@@ -50,12 +51,15 @@ impl FieldSearchCondition {
     pub(super) fn new(search: &FieldSearch) -> Self {
         let FieldSearch { fields, filter } = search;
         let compiled = filter.compile();
-        let may_match_ints = filter.may_match_text_of("0123456789-");
         let special_doubles = [f64::NAN, f64::INFINITY, f64::NEG_INFINITY].map(double_text);
         let may_match_doubles =
             filter.may_match_text_of("0123456789-+.e") || special_doubles.iter().any(|text| compiled.matches(text));
         let predicate = |is_attribute| ValuePredicate::Field(FieldPredicate::for_present(filter, is_attribute).into());
+        let attribute_predicate = predicate(true);
         let field_predicate = predicate(false);
+        // It matches all integers that the other predicate does, and perhaps 0.
+        let matches_no_int = matches!(attribute_predicate.for_ints(), IntPredicate::Never);
+        let may_match_ints = !matches_no_int && filter.may_match_text_of("0123456789-");
         let may_match_trace_ids = may_match_ids::<16>(filter, &field_predicate);
         let may_match_span_ids = may_match_ids::<8>(filter, &field_predicate);
         let may_match = |column: &&Column| match ValueForm::of(column) {
@@ -65,13 +69,13 @@ impl FieldSearchCondition {
             ValueForm::Any => true,
         };
         Self {
-            filter: filter.clone(),
+            filter: Arc::new(filter.clone()),
             columns: fields.columns.iter().filter(may_match).cloned().collect(),
             attributes: FieldSet {
                 columns: Vec::new(),
                 key_prefixes: fields.key_prefixes.clone(),
             },
-            attribute_predicate: predicate(true),
+            attribute_predicate,
             field_predicate,
             compiled,
             may_match_ints,
@@ -79,8 +83,21 @@ impl FieldSearchCondition {
         }
     }
 
+    /// True if an id, a time or a number that is no attribute may match. Group filters do not list their words.
+    pub(super) fn may_match_fixed_field(&self) -> bool {
+        self.fixed_columns().next().is_some()
+    }
+
+    fn fixed_columns(&self) -> impl Iterator<Item = &Column> {
+        let is_fixed = |column: &&Column| !matches!(ValueForm::of(column), ValueForm::Any);
+        self.columns.iter().filter(is_fixed)
+    }
+
     /// Returns the `candidates` that match.
     pub(super) fn select(&self, source: &mut dyn RowSource, mut candidates: RowSet) -> Result<RowSet, StorageError> {
+        if !source.may_have_text(&self.filter) {
+            return self.select_in_fixed_columns(source, candidates);
+        }
         let mut progress = SearchProgress {
             remaining: candidates.clone(),
             irregular: source.rows_with_spilled_attributes()?,
@@ -103,6 +120,22 @@ impl FieldSearchCondition {
             maybe_yield()?;
             with_memory_scope(|| self.search_spans(source, rows, &mut candidates))?;
         }
+        Ok(candidates)
+    }
+
+    fn select_in_fixed_columns(
+        &self,
+        source: &mut dyn RowSource,
+        mut candidates: RowSet,
+    ) -> Result<RowSet, StorageError> {
+        let mut progress = SearchProgress {
+            remaining: candidates.clone(),
+            irregular: RowSet::empty(candidates.row_count()),
+        };
+        for column in self.fixed_columns() {
+            self.search_column(source, column, ValueForm::of(column), true, &mut progress)?;
+        }
+        candidates.subtract(&progress.remaining);
         Ok(candidates)
     }
 

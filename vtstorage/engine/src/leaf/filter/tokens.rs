@@ -9,17 +9,22 @@ use common_plan::query::text_filter::{TextFilter, words};
 use common_plan::query::{Column, EventField, LinkField, SpanField};
 use std::borrow::Cow;
 use std::sync::Arc;
-use vtstorage_format::block::group_filter::{BlockMask, GroupFilter, SPAN_NAME_KEY, STATUS_MESSAGE_KEY, Token};
+use vtstorage_format::block::group_filter::{
+    BlockMask, GroupFilter, SPAN_NAME_KEY, STATUS_MESSAGE_KEY, Token, WordClass,
+};
 
 /// Further tokens count as present, so that a long condition costs little more than opening a few blocks.
 const MAX_LOOKUPS_PER_GROUP: usize = 128;
+
+/// Further searches in the fixed fields read all fields, for the same reason.
+const MAX_FIXED_FIELD_SEARCHES: usize = 16;
 
 /// A necessary condition on the tokens of a block.
 #[derive(Clone, Debug)]
 pub enum TokenCondition {
     Has(Token),
-    /// The block does not list the words of all its fields.
-    HasUnlistedWords,
+    /// The block does not list its words of this class.
+    HasUnlistedWords(WordClass),
     And(Vec<TokenCondition>),
     Or(Vec<TokenCondition>),
 }
@@ -28,6 +33,25 @@ impl TokenCondition {
     /// Returns `None` if tokens can rule out no block.
     pub(in crate::leaf) fn new(filter: &RowFilter) -> Option<Self> {
         Self::for_conjunction(filter.conjuncts.iter().map(|(_, node)| node))
+    }
+
+    /// Returns the searches that rule out no block because they may match an id, a time or a built-in number. Each has
+    /// the condition for a match in the other fields.
+    pub(in crate::leaf) fn for_fixed_field_searches(filter: &RowFilter) -> Vec<(Arc<TextFilter>, Self)> {
+        let mut searches = Vec::new();
+        let mut pending: Vec<&RowFilterNode> = filter.conjuncts.iter().map(|(_, node)| node).collect();
+        while let Some(node) = pending.pop() {
+            match node {
+                RowFilterNode::And(nodes) | RowFilterNode::Or(nodes) => pending.extend(nodes),
+                RowFilterNode::Not(inner) => pending.push(inner),
+                RowFilterNode::AnyField(search) if search.may_match_fixed_field() => {
+                    searches.extend(Self::for_text(&search.filter).map(|words| (search.filter.clone(), words)));
+                }
+                _ => {}
+            }
+        }
+        searches.truncate(MAX_FIXED_FIELD_SEARCHES);
+        searches
     }
 
     fn for_conjunction<'n>(nodes: impl Iterator<Item = &'n RowFilterNode>) -> Option<Self> {
@@ -44,28 +68,32 @@ impl TokenCondition {
             RowFilterNode::And(nodes) => Self::for_conjunction(nodes.iter()),
             RowFilterNode::Or(nodes) => nodes.iter().map(Self::for_node).collect::<Option<_>>().map(Self::Or),
             RowFilterNode::Predicate(predicate) => Self::for_predicate(predicate),
-            RowFilterNode::AnyField(search) => Self::for_any_field(&search.filter),
+            RowFilterNode::AnyField(search) if search.may_match_fixed_field() => None,
+            RowFilterNode::AnyField(search) => Self::for_text(&search.filter),
         }
     }
 
-    fn for_any_field(filter: &TextFilter) -> Option<Self> {
-        let mut alternatives = vec![Self::HasUnlistedWords];
+    /// Returns the condition for a match in any field whose [words](Token::word) blocks list.
+    fn for_text(filter: &TextFilter) -> Option<Self> {
         match filter {
-            TextFilter::Exact(text) => alternatives.push(Self::for_words(words(text))?),
+            TextFilter::Exact(text) => Self::for_words(words(text)),
             TextFilter::In(texts) if texts.len() <= MAX_MEMBERSHIP_LOOKUPS => {
-                for text in texts {
-                    alternatives.push(Self::for_words(words(text))?);
-                }
+                let alternatives = texts.iter().map(|text| Self::for_words(words(text)));
+                alternatives.collect::<Option<_>>().map(Self::Or)
             }
-            _ => alternatives.push(Self::for_words(filter.required_words())?),
+            _ => Self::for_words(filter.required_words()),
         }
-        Some(Self::Or(alternatives))
     }
 
-    /// Returns `None` if blocks list none of these words.
+    /// Returns `None` if there are no words.
     fn for_words<'w>(required: impl IntoIterator<Item = &'w str>) -> Option<Self> {
-        let tokens = required.into_iter().filter_map(|word| Token::word(word.as_bytes()));
-        let conditions: Vec<Self> = tokens.map(Self::Has).collect();
+        let may_have = |word: &[u8]| {
+            Self::Or(vec![
+                Self::HasUnlistedWords(WordClass::of(word)),
+                Self::Has(Token::word(word)),
+            ])
+        };
+        let conditions: Vec<Self> = required.into_iter().map(str::as_bytes).map(may_have).collect();
         (!conditions.is_empty()).then_some(Self::And(conditions))
     }
 
@@ -129,7 +157,7 @@ impl TokenCondition {
         }
         match self {
             Self::Has(token) => candidates & lookup(*token),
-            Self::HasUnlistedWords => candidates & !filter.with_all_words,
+            Self::HasUnlistedWords(class) => candidates & !filter.with_all_words(*class),
             Self::And(conditions) => conditions.iter().fold(candidates, |remaining, condition| {
                 condition.select(filter, remaining, lookup)
             }),

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::leaf::execute::start_local;
-use crate::leaf::testing::{TENANT, batch, blocks, filter_or_search, spans};
+use crate::leaf::testing::{FilteredGroup, TENANT, batch, blocks, filter_or_search, spans};
 use crate::leaf::tests::query;
 use crate::store::{Engine, PartitionCatalog, StoreView, testing as store};
 use bytes::Bytes;
@@ -12,7 +12,6 @@ use common_model::span::Span;
 use common_model::time::UnixNanos;
 use common_model::value::Attribute;
 use common_plan::contract::QueryContext;
-use common_plan::query::text_filter::TextFilter;
 use common_plan::query::{
     Column, CompareOp, FieldSearch, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder,
 };
@@ -20,8 +19,8 @@ use futures::StreamExt as _;
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::group_filter::{EncodedGroupFilter, GroupFilterBuilder};
 use vtstorage_format::block::{BlockHeader, BlockId, CachePolicy, ChunkId, ChunkSource};
+use vtstorage_format::rows::RowSource as _;
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(common_testing::long_run::short_or_long(64, 512)))]
@@ -33,25 +32,19 @@ proptest! {
         spans_per_block in 1..6usize,
         max_columns in prop_oneof![3 => Just(1_024usize), 1 => 0..3usize],
     ) {
-        let mut builder = GroupFilterBuilder::default();
-        let mut group = Vec::new();
+        let mut opened = Vec::new();
         for chunk in spans.chunks(spans_per_block) {
-            for block in blocks(&[Arc::new(batch(chunk, 1_024))], max_columns, group.len() as u64).0 {
-                let block = block.open().unwrap();
-                builder.add_block(block.id, &block.tokens().unwrap()).unwrap();
-                group.push(block);
+            for block in blocks(&[Arc::new(batch(chunk, 1_024))], max_columns, opened.len() as u64).0 {
+                opened.push(block.open().unwrap());
             }
         }
-        let EncodedGroupFilter { filter: group_filter, shards } = builder.finish(0);
-        let lookup = |token: Token| group_filter.lookup(token, |shard| Ok(shards[shard as usize].clone())).unwrap();
+        let group = FilteredGroup::new(opened.iter().collect());
         for filter in &filters {
             let compiled = RowFilter::compile(filter).unwrap();
-            let Some(condition) = TokenCondition::new(&compiled) else { continue };
-            let kept = condition.matching_blocks(&group_filter, lookup);
-            for (position, block) in group.iter().enumerate() {
+            for (position, block) in opened.iter().enumerate() {
                 let found = compiled.select(&mut block.rows(CachePolicy::Fill), TENANT, &[]).unwrap();
-                let has_match = found.is_some_and(|rows| !rows.is_empty());
-                prop_assert!(!has_match || kept & (1 << position) != 0, "{:?}", filter);
+                let expected: Vec<u32> = found.map_or_else(Vec::new, |rows| rows.iter().collect());
+                prop_assert_eq!(group.select(&compiled, position), expected, "{:?}", filter);
             }
         }
     }
@@ -72,6 +65,10 @@ impl ChunkSource for RecordingSource {
         self.opened.lock().insert(block);
         self.inner.header(day, block)
     }
+}
+
+fn anywhere(text: &str) -> SpanFilter {
+    SpanFilter::AnyField(FieldSearch::everywhere(TextFilter::Phrase(text.into())).into())
 }
 
 /// Returns the number of blocks that a plan opens.
@@ -174,7 +171,6 @@ async fn integers_words_and_durations_rule_out_blocks() {
     let equals = |number: i64| Predicate::Compare(CompareOp::Equal, number.into());
     let phrase = |text: &str| Predicate::Field(TextFilter::Phrase(text.into()));
     let message = |text| SpanFilter::Test(Column::Field(SpanField::StatusMessage), phrase(text));
-    let anywhere = |text: &str| SpanFilter::AnyField(FieldSearch::everywhere(TextFilter::Phrase(text.into())).into());
     let at_least = |min| SpanFilter::Test(Column::Field(SpanField::Duration), Predicate::Int { min, max: 999 });
     for (filter, limit, expected) in [
         (test("id", equals(42)), 100, 1),
@@ -201,4 +197,89 @@ async fn integers_words_and_durations_rule_out_blocks() {
         };
         assert_eq!(count_opened_blocks(&engine, &plan).await, expected, "{plan:?}");
     }
+}
+
+/// Returns a span whose values end with `digit`. It lasts as many nanoseconds as the next digit's order number.
+fn customer_span(digit: u64) -> Span {
+    Span {
+        trace_id: store::trace_id(digit),
+        span_id: SpanId([1; 8]),
+        start: store::noon(),
+        end: UnixNanos(store::noon().0 + 9_001 + digit),
+        attributes: vec![
+            Attribute::new("user", format!("user-471102{digit}")),
+            Attribute::new("session", format!("550e8400-e29b-41d4-a716-44665544000{digit}")),
+            Attribute::new("address", format!("203.0.113.7{digit}")),
+            Attribute::new("commit", format!("b8b66c{digit}")),
+            Attribute::new("order", 9_000 + digit as i64),
+            Attribute::new("price", 120.25 + digit as f64),
+            Attribute::new("is_first", digit == 0),
+        ],
+        ..Span::default()
+    }
+}
+
+#[tokio::test]
+async fn pasted_ids_open_only_the_blocks_that_have_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = store::open(dir.path(), &[]);
+    for block in 0..7 {
+        store::write(&engine, protobuf(&[customer_span(block)]).into())
+            .await
+            .unwrap();
+        engine.force_flush().await.unwrap();
+    }
+    store::cover_all_blocks(&engine);
+
+    let plan_for = |text: &str| QueryPlan {
+        filter: anywhere(text),
+        ..store::all_spans_query()
+    };
+    for (text, expected) in [
+        ("user-4711023", 1),
+        ("user-4711029", 0),
+        ("550e8400-e29b-41d4-a716-446655440003", 1),
+        ("550e8400-e29b-41d4-a716-446655440009", 0),
+        ("203.0.113.73", 1),
+        ("203.0.113.79", 0),
+        ("b8b66c3", 1),
+        ("123.25", 1),
+        ("true", 1),
+        // Only digits and signs, but no integer.
+        ("4711023-9003", 1),
+        // A span id or a duration may be these.
+        ("0101010101010101", 7),
+        ("9003", 7),
+    ] {
+        assert_eq!(count_opened_blocks(&engine, &plan_for(text)).await, expected, "{text}");
+    }
+
+    // One block has the number as an attribute, and another as a duration.
+    let view = engine.view();
+    let mut query = query(&plan_for("9003"), &view, QueryContext::unlimited()).unwrap();
+    query.group_filters = GroupFilterProbe::new(engine.block_finder().group_filters(), &query.filter);
+    let text = TextFilter::Phrase("9003".into());
+    let (mut with_text, mut with_match) = (0, 0);
+    for block in view.blocks() {
+        let read = query.read_block(block, |rows| {
+            with_text += usize::from(rows.may_have_text(&text));
+            query.matching_rows(rows)
+        });
+        with_match += usize::from(read.unwrap().is_some_and(|rows| !rows.is_empty()));
+    }
+    assert_eq!((with_text, with_match), (1, 2));
+}
+
+#[test]
+fn a_search_that_is_ruled_out_reads_only_fixed_fields() {
+    let spans = [customer_span(2), customer_span(3)];
+    let block = blocks(&[Arc::new(batch(&spans, 1_024))], 1_024, 1).0.remove(0);
+    let block = block.open().unwrap();
+    let filter = RowFilter::compile(&anywhere("9003")).unwrap();
+    let count = |rows: &mut BlockRows<'_>| filter.select(rows, TENANT, &[]).unwrap().unwrap().count();
+    let mut rows = block.rows(CachePolicy::Fill);
+    assert_eq!(count(&mut rows), 2);
+    // This is untrue, so the result shows that the attribute is not read.
+    rows.rule_out_text(TextFilter::Phrase("9003".into()).into());
+    assert_eq!(count(&mut rows), 1);
 }

@@ -6,7 +6,7 @@
 mod rice;
 mod token;
 
-pub use token::{SPAN_NAME_KEY, STATUS_MESSAGE_KEY, Token};
+pub use token::{SPAN_NAME_KEY, STATUS_MESSAGE_KEY, Token, WordClass};
 
 use crate::block::BlockId;
 use serde::{Deserialize, Serialize};
@@ -42,10 +42,10 @@ pub struct GroupFilter {
     pub bytes: u64,
     /// A bit for each wildcard, by its lowest bits. Every search asks for several wildcards, which are mostly absent.
     wildcards: [u64; 8],
-    /// The blocks that list the [words](Token::word) of all their fields. Records of release 0.7.0 end before it,
-    /// and that release ignores it.
+    /// For each [`WordClass`], the blocks that list all such [words](Token::word). Records of release 0.7.0 end before
+    /// it, and that release ignores it.
     #[serde(skip)]
-    pub with_all_words: BlockMask,
+    with_all_words: [BlockMask; WordClass::ALL.len()],
 }
 
 /// A filter with its shards, ready to be stored.
@@ -71,6 +71,11 @@ impl GroupFilter {
         let is_valid = (1..=MAX_GROUP_BLOCKS).contains(&filter.blocks.len())
             && filter.pairs as usize <= MAX_GROUP_BLOCKS * MAX_BLOCK_TOKENS;
         is_valid.then_some(filter)
+    }
+
+    /// Returns the blocks that list all their [words](Token::word) of a class.
+    pub fn with_all_words(&self, class: WordClass) -> BlockMask {
+        self.with_all_words[class as usize]
     }
 
     pub fn shard_count(&self) -> u32 {
@@ -134,7 +139,7 @@ fn damaged_shard() -> StorageError {
 pub struct GroupFilterBuilder {
     blocks: Vec<BlockId>,
     pairs: Vec<u32>,
-    with_all_words: BlockMask,
+    with_all_words: [BlockMask; WordClass::ALL.len()],
 }
 
 impl GroupFilterBuilder {
@@ -142,10 +147,12 @@ impl GroupFilterBuilder {
     pub fn add_block(&mut self, block: BlockId, tokens: &[Token]) -> Result<(), StorageError> {
         let position = self.add_positions(&[block])?;
         for token in tokens {
-            if *token == Token::ALL_WORDS {
-                self.with_all_words |= 1 << position;
-            } else {
-                self.pairs.push(pack(*token, position));
+            match WordClass::ALL
+                .into_iter()
+                .find(|class| *token == Token::all_words(*class))
+            {
+                Some(class) => self.with_all_words[class as usize] |= 1 << position,
+                None => self.pairs.push(pack(*token, position)),
             }
         }
         Ok(())
@@ -158,7 +165,9 @@ impl GroupFilterBuilder {
         mut read_shard: impl FnMut(u32) -> Result<Vec<u8>, StorageError>,
     ) -> Result<(), StorageError> {
         let first_position = self.add_positions(&filter.blocks)?;
-        self.with_all_words |= filter.with_all_words.unbounded_shl(first_position);
+        for (blocks, added) in self.with_all_words.iter_mut().zip(filter.with_all_words) {
+            *blocks |= added.unbounded_shl(first_position);
+        }
         let block_count = filter.blocks.len() as u32;
         let tokens_per_shard = filter.tokens_per_shard();
         let end = u64::from(tokens_per_shard) * u64::from(block_count);
@@ -250,15 +259,16 @@ mod tests {
         Token::string("user", &number.to_le_bytes())
     }
 
-    /// Returns a full group, merged from the filters of single blocks. The last block has a wildcard, and the third
-    /// lists all its words.
+    /// Returns a full group, merged from the filters of single blocks. The last block has a wildcard, the third lists
+    /// its ordinary words, and the fourth its numeric ones.
     fn full_group() -> EncodedGroupFilter {
         let mut group = GroupFilterBuilder::default();
         for block in 0..MAX_GROUP_BLOCKS as u64 {
             let first = block * TOKENS_PER_BLOCK;
             let mut tokens: Vec<Token> = (first..first + TOKENS_PER_BLOCK).map(user).collect();
             tokens.extend((block == 63).then(|| Token::wildcard("user")));
-            tokens.extend((block == 2).then_some(Token::ALL_WORDS));
+            tokens.extend((block == 2).then(|| Token::all_words(WordClass::Ordinary)));
+            tokens.extend((block == 3).then(|| Token::all_words(WordClass::Numeric)));
             let mut single = GroupFilterBuilder::default();
             single.add_block(BlockId(block), &tokens).unwrap();
             let EncodedGroupFilter { filter, shards } = single.finish(0);
@@ -290,10 +300,10 @@ mod tests {
     #[test]
     fn no_block_of_an_earlier_record_lists_all_words() {
         let filter = full_group().filter;
-        assert_eq!(filter.with_all_words, 0b100);
+        assert_eq!(filter.with_all_words, [0b100, 0b1000]);
         let earlier = postcard::to_stdvec(&(FORMAT_VERSION, &filter)).unwrap();
         let expected = GroupFilter {
-            with_all_words: 0,
+            with_all_words: [0, 0],
             ..filter
         };
         assert_eq!(GroupFilter::from_bytes(&earlier), Some(expected));
@@ -304,7 +314,7 @@ mod tests {
         let filter = full_group().filter;
         let mut bytes = filter.to_bytes().unwrap();
         assert_eq!(GroupFilter::from_bytes(&bytes), Some(filter));
-        assert_eq!(GroupFilter::from_bytes(&bytes[..bytes.len() - 2]), None);
+        assert_eq!(GroupFilter::from_bytes(&bytes[..bytes.len() - 3]), None);
         bytes[0] += 1;
         assert_eq!(GroupFilter::from_bytes(&bytes), None);
     }

@@ -16,6 +16,27 @@ pub const SPAN_NAME_KEY: &str = "";
 /// The same for status messages.
 pub const STATUS_MESSAGE_KEY: &str = "\n";
 
+/// A block lists all its words of a class, or none. So one that has too many ids still lists its ordinary words.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WordClass {
+    Ordinary = 0,
+    /// The words that numbers, hexadecimal ids and bools may have.
+    Numeric = 1,
+}
+
+impl WordClass {
+    /// In the order of their discriminants.
+    pub(in crate::block) const ALL: [Self; 2] = [Self::Ordinary, Self::Numeric];
+
+    pub fn of(word: &[u8]) -> Self {
+        if word.iter().all(u8::is_ascii_hexdigit) || matches!(word, b"true" | b"false" | b"NaN" | b"Inf") {
+            Self::Numeric
+        } else {
+            Self::Ordinary
+        }
+    }
+}
+
 /// A hashed fact about the attributes of a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub(super) u32);
@@ -24,16 +45,15 @@ impl Token {
     /// The block has too many keys or values to list, so it may contain anything.
     pub const ANYTHING: Self = Self(0);
 
-    /// The block lists the [words](Self::word) of all its fields. A filter records this exactly, apart from the other
+    /// The block lists all its [words](Self::word) of a class. A filter records this exactly, apart from the other
     /// tokens: see [`super::GroupFilter::with_all_words`].
-    pub(in crate::block) const ALL_WORDS: Self = Self(1 << TOKEN_BITS);
+    pub(in crate::block) fn all_words(class: WordClass) -> Self {
+        Self((1 << TOKEN_BITS) + class as u32)
+    }
 
-    /// Some field has this word. Returns `None` for the words that numbers, ids and bools may have, because those
-    /// are too many to list.
-    pub fn word(word: &[u8]) -> Option<Self> {
-        let is_unlisted =
-            word.iter().all(u8::is_ascii_hexdigit) || matches!(word, b"true" | b"false" | b"NaN" | b"Inf");
-        (!is_unlisted).then(|| Self::from_hash(xxh3_64_with_seed(word, 3)))
+    /// Some field has this word. The *fixed* fields do not count: the ids, times and numbers that are no attributes.
+    pub fn word(word: &[u8]) -> Self {
+        Self::from_hash(xxh3_64_with_seed(word, 3))
     }
 
     /// The key has this string as a value or as a word of a value, or the integer that is written like it.

@@ -47,8 +47,10 @@ use common_model::ids::{TenantId, TraceId};
 use common_model::span::Span;
 use common_model::span::weight::WEIGHT_KEY;
 use common_model::value::find_path;
+use common_plan::query::text_filter::TextFilter;
 use common_plan::query::{AttrLevel, Column};
 use std::ops::Range;
+use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 
 /// The row numbers of a column that has a value in every row, starting at row 0.
@@ -65,6 +67,7 @@ pub struct BlockRows<'b> {
     block: &'b Block,
     pages: PageReader<'b>,
     visible_rows: Option<RowSet>,
+    absent_texts: Vec<Arc<TextFilter>>,
 }
 
 impl<'b> BlockRows<'b> {
@@ -73,6 +76,7 @@ impl<'b> BlockRows<'b> {
             block,
             pages: PageReader::new(block, cache_policy),
             visible_rows: None,
+            absent_texts: Vec::new(),
         }
     }
 
@@ -101,6 +105,11 @@ impl<'b> BlockRows<'b> {
             visible_rows.intersect(current);
         }
         self.visible_rows = Some(visible_rows);
+    }
+
+    /// Makes [`RowSource::may_have_text`] false for this filter.
+    pub fn rule_out_text(&mut self, filter: Arc<TextFilter>) {
+        self.absent_texts.push(filter);
     }
 
     /// Reads the rows of `ranges` into a batch, in order. The ranges must be ascending and belong to one tenant.
@@ -276,6 +285,10 @@ impl RowSource for BlockRows<'_> {
 
     fn attribute_columns(&self) -> Vec<AttributeColumn> {
         self.list_attribute_columns()
+    }
+
+    fn may_have_text(&self, filter: &TextFilter) -> bool {
+        self.absent_texts.iter().all(|absent| **absent != *filter)
     }
 
     fn rows_with_spilled_attributes(&mut self) -> Result<RowSet, StorageError> {

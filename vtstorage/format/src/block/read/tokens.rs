@@ -1,9 +1,9 @@
-//! Lists the tokens of a block for its group filter. It reads dictionaries, integer columns and resources.
+//! Lists the tokens of a block for its group filter. It reads dictionaries, numeric columns and resources.
 //!
 //! Every attribute value is represented: by its own token, by a wildcard for its key, or by [`Token::ANYTHING`].
 
 use super::all_words::BlockWords;
-use super::values::decode_mixed;
+use super::values::{decode_mixed, value_from_bits};
 use super::words::WordCollector;
 use crate::batch::{CellKind, decode_byte_string, read_attributes, read_scope, spilled_attributes};
 use crate::block::group_filter::{MAX_BLOCK_TOKENS, SPAN_NAME_KEY, STATUS_MESSAGE_KEY, Token};
@@ -97,7 +97,7 @@ impl Block {
 
     /// Reads a column only for its words.
     fn add_column_words(&self, column: &ColumnMeta, all_words: &mut BlockWords) -> Result<(), StorageError> {
-        let Some(values) = distinct_values(column).filter(|_| column.count > 0 && all_words.is_complete()) else {
+        let Some(values) = distinct_values(column).filter(|_| column.count > 0 && all_words.needs_words()) else {
             return Ok(());
         };
         let mut is_intact = true;
@@ -116,6 +116,7 @@ impl Block {
         // Each list with the cost of one of its tokens, and the token that replaces it.
         let mut lists: Vec<(Option<Vec<Token>>, usize, Token)> = Vec::new();
         for (key, column) in self.keyed_columns() {
+            let numbers = self.distinct_numbers(column, all_words)?;
             let (values, cost) = match (column.kind, distinct_values(column)) {
                 (_, Some((_, count))) if count as usize > allowed => (None, 1),
                 (Some(CellKind::Str), Some(strings)) => {
@@ -124,7 +125,7 @@ impl Block {
                     (values, 1)
                 }
                 (None, Some(values)) => (self.mixed_tokens(key, values)?, 1),
-                (Some(CellKind::Int), _) => (self.int_tokens(key, column)?, SECONDARY_TOKEN_COST),
+                (Some(CellKind::Int), _) => (numbers.map(|numbers| int_tokens(key, &numbers)), SECONDARY_TOKEN_COST),
                 _ => (None, 1),
             };
             let has_added_words = column.kind == Some(CellKind::Str) && values.is_some();
@@ -202,15 +203,27 @@ impl Block {
         Ok(is_complete.then_some(tokens))
     }
 
-    fn int_tokens(&self, key: &str, column: &ColumnMeta) -> Result<Option<Vec<Token>>, StorageError> {
+    /// Returns the distinct bit patterns of a column of integers, doubles or bools, and adds their words. Returns
+    /// `None` for other columns, and if neither tokens nor words need them.
+    fn distinct_numbers(
+        &self,
+        column: &ColumnMeta,
+        all_words: &mut BlockWords,
+    ) -> Result<Option<Vec<u64>>, StorageError> {
         let ColumnData::Numbers(stream) = &column.data else {
             return Ok(None);
         };
+        let kind = column.kind.unwrap_or(CellKind::Int);
+        if kind != CellKind::Int && !all_words.needs_numbers() {
+            return Ok(None);
+        }
         let mut numbers = PageReader::new(self, CachePolicy::NoFill).read_all_ints(stream)?;
         numbers.sort_unstable();
         numbers.dedup();
-        let tokens = numbers.iter().map(|bits| Token::int(key, bits.cast_signed().into()));
-        Ok(Some(tokens.chain([Token::any_int(key)]).collect()))
+        for bits in &numbers {
+            all_words.add_value(&value_from_bits(kind, *bits));
+        }
+        Ok(Some(numbers))
     }
 
     /// Calls `visit` with the bytes of each value. Stops and returns false if they are too large.
@@ -266,6 +279,11 @@ fn add_stored_words(column: &ColumnMeta, bytes: &[u8], all_words: &mut BlockWord
         (_, None) => all_words.add_value(&decode_mixed(bytes)?),
     }
     Ok(())
+}
+
+fn int_tokens(key: &str, numbers: &[u64]) -> Vec<Token> {
+    let tokens = numbers.iter().map(|bits| Token::int(key, bits.cast_signed().into()));
+    tokens.chain([Token::any_int(key)]).collect()
 }
 
 fn add_value_tokens(key: &str, value: &AttrValue, tokens: &mut Vec<Token>) {

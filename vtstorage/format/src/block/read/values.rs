@@ -134,7 +134,7 @@ fn constant_string(stream: &StringStream, kind: CellKind) -> Option<Result<AttrV
     }
 }
 
-fn value_from_bits(kind: CellKind, bits: u64) -> AttrValue {
+pub(super) fn value_from_bits(kind: CellKind, bits: u64) -> AttrValue {
     match kind {
         CellKind::Bool => AttrValue::Bool(bits != 0),
         CellKind::Double => AttrValue::Double(f64::from_bits(bits)),

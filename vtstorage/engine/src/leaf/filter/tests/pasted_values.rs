@@ -1,12 +1,14 @@
 //! Searches for values of stored spans and for parts of them. Numbers, times and ids are then mostly not formatted.
 
 use super::*;
+use crate::leaf::testing::FilteredGroup;
 use common_model::value::Attribute;
 use common_plan::query::regexp::{FilterRegexp, escape};
 use common_plan::query::text_filter::words;
 use common_plan::query::{FieldSearch, FieldSet};
 use proptest::collection::vec;
 use proptest::sample::Index;
+use std::net::Ipv4Addr;
 
 /// Generates integers of every length.
 fn int() -> impl Strategy<Value = i64> {
@@ -43,6 +45,7 @@ impl VariedValues {
             Attribute::new("int", self.int),
             Attribute::new("double", self.int as f64 / 10f64.powi(self.scale)),
             Attribute::new("user", format!("user-{duration}")),
+            Attribute::new("address", Ipv4Addr::from_bits(duration as u32).to_string()),
             Attribute::new("hex", format!("{:x}-{duration:x}", self.int)),
         ];
         match span.events.first_mut() {
@@ -86,6 +89,7 @@ proptest! {
         let head = Arc::new(batch(&spans, 1_024));
         let block = blocks(std::slice::from_ref(&head), max_columns, 1).0.remove(0);
         let block = block.open().unwrap();
+        let group = FilteredGroup::new(vec![&block]);
         let in_head = read_spans(&head);
         let in_block = read_spans(&block.to_batches().unwrap().remove(0));
         let mut values = Vec::new();
@@ -103,7 +107,9 @@ proptest! {
                     let found = compiled.select(&mut BatchRows::new(&head), TENANT, &[]).unwrap();
                     prop_assert_eq!(row_numbers(found), expected(&filter, &[], &in_head), "{:?}", filter);
                     let found = compiled.select(&mut block.rows(CachePolicy::Fill), TENANT, &[]).unwrap();
-                    prop_assert_eq!(row_numbers(found), expected(&filter, &[], &in_block), "{:?}", filter);
+                    let matching = expected(&filter, &[], &in_block);
+                    prop_assert_eq!(&row_numbers(found), &matching, "{:?}", filter);
+                    prop_assert_eq!(group.select(&compiled, 0), matching, "{:?}", filter);
                 }
             }
         }
