@@ -30,6 +30,7 @@ script_parts=(
   'collector      collector.sh'
   'packages       packages.sh release.sh'
   'docs           docs_site.sh'
+  'victoriatraces victoriatraces.sh'
 )
 
 # for_each_part ACTION: calls `ACTION NAME SUITE [VARIABLE=VALUE…]` for each part, with its suite and variables for test.sh.
