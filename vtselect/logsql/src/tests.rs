@@ -117,6 +117,10 @@ fn newer_syntax_is_accepted_where_it_is_unambiguous() {
             "* | coalesce(a, b*) default x as c",
             "* | coalesce(a, b*) default x as c",
         ),
+        (
+            r#"* | fields "a:"*, b | copy "c:"* "d"* | sum("e."*) s"#,
+            r#"* | fields "a:*", b | copy "c:*" as d* | stats sum(e.*) as s"#,
+        ),
         ("* | generate_sequence 1e3", "* | generate_sequence 1000"),
         (
             "* | json_array_concat \", \" x y",

@@ -10,8 +10,14 @@ use crate::value::{is_number_prefix, parse_length, parse_number_or_unit, parse_u
 /// The field that an empty name refers to.
 pub(super) use crate::ast::MESSAGE;
 
-/// Parses a field name or a `prefix*`.
+/// Parses a field name or a prefix, which is written as `prefix*`, `"prefix*"` or `"prefix"*`.
 pub(super) fn pattern(c: &mut LogsqlCursor<'_>) -> Result<FieldPattern> {
+    if c.token().kind == LogsqlTokenKind::Quoted && c.next_is("*") && c.next_is_adjacent() {
+        let prefix = c.consume_token("a field name")?;
+        c.expect("*")?;
+        let prefix = if prefix.is_empty() { MESSAGE } else { prefix.as_str() };
+        return Ok(FieldPattern::new(format!("{prefix}*")));
+    }
     let text = c.value("a field name")?;
     Ok(FieldPattern::new(if text.is_empty() {
         MESSAGE.to_owned()

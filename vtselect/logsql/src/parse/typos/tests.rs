@@ -55,7 +55,7 @@ fn mistyped_filters_are_rejected_with_a_suggestion() {
         ("duration:range(8ms, 5ms)", "write range[5ms, 8ms]"),
         ("name:=\"x\"; kind:2", "put a space between"),
         ("{name=\"x\";resource_attr:service.name=\"y\"}", "put a space between"),
-        ("* | fields \"span_attr:\"*", "move it inside the quotes"),
+        ("* | format \"span_attr:\"*", "move it inside the quotes"),
         ("* | json", "write unpack_json from"),
         ("name:x | tail -5", "write last 10 by"),
         ("* | group by (name)", "write stats by"),
