@@ -11,7 +11,7 @@ const NOW: i64 = 1_700_000_000_000_000_000;
 /// Parses the input in each format. As a value, it must survive packing and unpacking. Returns whether it is a string.
 pub(crate) fn check(data: &[u8]) -> bool {
     let Ok(text) = str::from_utf8(data) else { return false };
-    black_box(json::object_fields(text, json::MAX_FIELD_NAME_BYTES));
+    black_box(json::object_fields(text, &[]));
     black_box(json::array_items(text));
     black_box(logfmt::parse(text));
     // The query chooses the offset.
@@ -21,7 +21,7 @@ pub(crate) fn check(data: &[u8]) -> bool {
     // Packing omits empty values.
     if !text.is_empty() {
         let packed = json::encode_object(once(("key", text)));
-        let unpacked = json::object_fields(&packed, json::MAX_FIELD_NAME_BYTES);
+        let unpacked = json::object_fields(&packed, &[]);
         assert_eq!(unpacked, Some(vec![("key".to_owned(), text.to_owned())]));
     }
     true

@@ -2,12 +2,20 @@
 
 use super::quote::unquote_prefix;
 
+/// The characters that quote a value in logfmt.
+const QUOTES: &[char] = &['"', '`'];
+
 /// Parses `text` into name-value pairs. A word without `=` is a field with an empty value. If a quoted value is not
 /// followed by a space, the rest of the input is dropped.
 pub fn parse(text: &str) -> Vec<(String, String)> {
+    parse_with_quotes(text, QUOTES)
+}
+
+/// Like [`parse`], for a dialect in which a quoted value starts with one of `quotes`.
+pub fn parse_with_quotes(text: &str, quotes: &[char]) -> Vec<(String, String)> {
     let mut fields = Vec::new();
     let mut rest = text;
-    while let Some((field, tail)) = next_field(rest) {
+    while let Some((field, tail)) = next_field(rest, quotes) {
         if !(field.0.is_empty() && field.1.is_empty()) {
             fields.push(field);
         }
@@ -17,7 +25,7 @@ pub fn parse(text: &str) -> Vec<(String, String)> {
 }
 
 /// Parses the first field and returns it with the remaining input, or `None` at the end of the input.
-fn next_field(text: &str) -> Option<((String, String), &str)> {
+fn next_field<'t>(text: &'t str, quotes: &[char]) -> Option<((String, String), &'t str)> {
     if text.is_empty() {
         return None;
     }
@@ -27,7 +35,7 @@ fn next_field(text: &str) -> Option<((String, String), &str)> {
     let Some(value) = tail.strip_prefix('=') else {
         return Some(((name, String::new()), tail.get(1..).unwrap_or("")));
     };
-    if let Some((unquoted, length)) = parse_quoted(value) {
+    if let Some((unquoted, length)) = parse_in_quotes(value, quotes) {
         let tail = value.get(length..).and_then(|tail| tail.strip_prefix(' '));
         return Some(((name, unquoted), tail.unwrap_or("")));
     }
@@ -37,7 +45,12 @@ fn next_field(text: &str) -> Option<((String, String), &str)> {
 
 /// Parses a leading string in double quotes or backquotes. Returns its value and the number of input bytes consumed.
 pub fn parse_quoted(text: &str) -> Option<(String, usize)> {
-    text.starts_with(['"', '`']).then(|| unquote_prefix(text)).flatten()
+    parse_in_quotes(text, QUOTES)
+}
+
+/// Like [`parse_quoted`], for a string that starts with one of `quotes`.
+pub fn parse_in_quotes(text: &str, quotes: &[char]) -> Option<(String, usize)> {
+    text.starts_with(quotes).then(|| unquote_prefix(text)).flatten()
 }
 
 #[cfg(test)]

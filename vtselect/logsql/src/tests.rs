@@ -121,6 +121,19 @@ fn newer_syntax_is_accepted_where_it_is_unambiguous() {
             r#"* | fields "a:"*, b | copy "c:"* "d"* | sum("e."*) s"#,
             r#"* | fields "a:*", b | copy "c:*" as d* | stats sum(e.*) as s"#,
         ),
+        (
+            r#"* | union rows({a=1 "b c":-2.5,d:e:f}{},) | union rows()"#,
+            r#"* | union rows({"a":"1","b c":"-2.5","d":"e:f"},{}) | union rows()"#,
+        ),
+        (
+            r#"* | join on (a) rows({"a":"1"}) prefix p inner"#,
+            r#"* | join by (a) rows({"a":"1"}) inner prefix p"#,
+        ),
+        (
+            "* | unpack_json preserve_keys (a, b.c) result_prefix p",
+            "* | unpack_json preserve_keys (a, b.c) result_prefix p",
+        ),
+        ("* | unpack_logfmt preserve_keys (a)", ""),
         ("* | generate_sequence 1e3", "* | generate_sequence 1000"),
         (
             "* | json_array_concat \", \" x y",
@@ -249,6 +262,18 @@ fn copies_of_global_filters_are_bounded() {
     parse(&nested(2));
     let error = parse_query(&nested(8), &CONTEXT).expect_err("each level has four times as many copies");
     assert!(error.reason().contains("a shorter 'global_filter'"), "{error}");
+}
+
+#[test]
+fn literal_rows_are_bounded() {
+    let accepts = |names: usize, empty_rows: usize| {
+        let fields: Vec<String> = (0..names).map(|i| format!("f{i}=1")).collect();
+        let query = format!("* | union rows({{{}}}{})", fields.join(","), "{}".repeat(empty_rows));
+        parse_query(&query, &CONTEXT).is_ok()
+    };
+    assert!(accepts(1_000, 999));
+    assert!(!accepts(1_001, 0));
+    assert!(!accepts(1_000, 1_000));
 }
 
 #[test]

@@ -107,15 +107,10 @@ pub(super) const TABLES: TableRunners = &[
     }),
     ("TestPatternApply", pattern),
     ("TestJSONParserFailure", |args| {
-        let fields = json::object_fields(args.string("data"), json::MAX_FIELD_NAME_BYTES);
+        let fields = json::object_fields(args.string("data"), &[]);
         CaseOutcome::check(fields.is_none(), || format!("accepted as {fields:?}"))
     }),
-    ("TestJSONParserSuccess", |args| {
-        json_fields(args, json::MAX_FIELD_NAME_BYTES)
-    }),
-    ("TestJSONParserTooLongFieldName", |args| {
-        json_fields(args, args.get("maxFieldLen").unwrap_or_default())
-    }),
+    ("TestJSONParserSuccess", json_fields),
     ("TestUnpackJSONArray", |args| {
         CaseOutcome::equal(json::array_items(args.string("s")), args.list("resultExpected"))
     }),
@@ -169,20 +164,14 @@ fn pattern(args: &CaseFields<'_>) -> CaseOutcome {
     CaseOutcome::equal(found, Ok(args.list("resultsExpected")))
 }
 
-fn json_fields(args: &CaseFields<'_>, max_name: usize) -> CaseOutcome {
-    let found = json::object_fields(args.string("data"), max_name);
+fn json_fields(args: &CaseFields<'_>) -> CaseOutcome {
+    let found = json::object_fields(args.string("data"), &[]);
     CaseOutcome::equal(found, Some(fields(args, "fieldsExpected")))
 }
 
 /// The expected string is also logfmt, with `name=` for empty values.
 fn logfmt_fields(args: &CaseFields<'_>) -> CaseOutcome {
     let found = logfmt::parse(args.string("s"));
-    let written: Vec<String> = found
-        .iter()
-        .map(|(name, value)| match value.as_str() {
-            "" => format!("{name}="),
-            value => logfmt::write([(name.as_str(), value)].into_iter()),
-        })
-        .collect();
-    CaseOutcome::equal(written.join(" ").as_str(), args.string("resultExpected"))
+    let written = logfmt::write(found.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    CaseOutcome::equal(written.as_str(), args.string("resultExpected"))
 }

@@ -76,8 +76,8 @@ pub fn errors_of_statistics_are_json(target: &LogsqlTarget) {
         ("*", "missing `| stats ...` pipe in the query [*]"),
         ("* | count() n | limit 1", "pipe cannot be put after"),
         (
-            "* | set_stream_fields a | count()",
-            "pipe `set_stream_fields` is not supported",
+            "* | stream_context before 1 | count()",
+            "pipe `stream_context` is not supported",
         ),
     ] {
         for path in ["stats_query", "stats_query_range"] {

@@ -1,6 +1,7 @@
 //! Executes LogsQL over rows of strings. It runs the parts of a query that are not pushed down to the storage nodes,
 //! and defines the semantics of those that are. It is independent of spans, storage engine columns and HTTP.
 
+mod cef;
 mod error;
 pub mod filters;
 mod groups;

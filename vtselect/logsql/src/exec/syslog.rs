@@ -1,6 +1,7 @@
 //! Parses syslog messages (RFC 3164 and RFC 5424) into fields. Input that does not match the format becomes the
 //! `message` field.
 
+use super::{cef, json};
 use crate::value::{SECOND, format_rfc3339, parse_rfc3339};
 
 /// The current time and time zone, used to interpret timestamps that have no year or zone.
@@ -57,12 +58,14 @@ type SyslogFields = Vec<(String, String)>;
 /// Parses a message into fields. An empty string yields no fields.
 pub fn parse(text: &str, clock: SyslogClock) -> SyslogFields {
     let mut fields = SyslogFields::new();
+    let text = text.trim_start_matches([' ', '\t', '\n', '\r']);
     if text.is_empty() {
         return fields;
     }
     let rest = parse_priority(text, &mut fields).unwrap_or(text);
     match rest.strip_prefix("1 ") {
         Some(rest) => parse_rfc5424(rest, &mut fields),
+        None if rest.is_empty() => {}
         None => parse_rfc3164(rest, clock, &mut fields),
     }
     fields
@@ -70,6 +73,21 @@ pub fn parse(text: &str, clock: SyslogClock) -> SyslogFields {
 
 fn add(fields: &mut SyslogFields, name: &str, value: &str) {
     fields.push((name.to_owned(), value.to_owned()));
+}
+
+/// Adds the fields of a message in the Common Event Format or with a JSON object after `@cee:`. Any other message that
+/// is not empty becomes the field `message`.
+fn add_message(fields: &mut SyslogFields, message: &str) {
+    let structured = match message.split_once(':') {
+        Some(("CEF", event)) => cef::parse(event),
+        Some(("@cee", object)) => json::object_fields(object, &[]),
+        _ => None,
+    };
+    match structured {
+        Some(structured) => fields.extend(structured),
+        None if message.is_empty() => {}
+        None => add(fields, "message", message),
+    }
 }
 
 /// Parses the `<N>` priority and returns the remaining input.
@@ -84,8 +102,11 @@ fn parse_priority<'t>(text: &'t str, fields: &mut SyslogFields) -> Option<&'t st
             .ok()
             .and_then(|lookup| names.get(lookup).copied())
     };
-    let keyword = lookup(&FACILITIES, facility).map_or_else(|| facility.to_string(), str::to_owned);
-    add(fields, "facility_keyword", &keyword);
+    add(
+        fields,
+        "facility_keyword",
+        lookup(&FACILITIES, facility).unwrap_or("unknown"),
+    );
     add(fields, "level", lookup(&LEVELS, severity).unwrap_or_default());
     add(fields, "facility", &facility.to_string());
     add(fields, "severity", &severity.to_string());
@@ -107,9 +128,7 @@ fn parse_rfc5424(text: &str, fields: &mut SyslogFields) {
         rest = after;
     }
     let message = parse_structured_data(rest, fields).unwrap_or(rest);
-    if !message.is_empty() {
-        add(fields, "message", message);
-    }
+    add_message(fields, message);
 }
 
 /// Parses `-` or `[ID key="value" …]…` and returns the input after the separating space. Returns `None` if the input is
@@ -138,9 +157,16 @@ fn parse_element<'t>(text: &'t str, fields: &mut SyslogFields) -> Option<&'t str
     if id.len() > MAX_ELEMENT_ID_BYTES {
         return None;
     }
-    if rest.starts_with(']') {
-        add(fields, id, "");
-    }
+    // Some devices omit the id, and start with `key=value`.
+    let prefix = if let Some((key, value)) = id.split_once('=') {
+        add(fields, key, value);
+        String::new()
+    } else {
+        if rest.starts_with(']') {
+            add(fields, id, "");
+        }
+        format!("{id}.")
+    };
     loop {
         rest = match rest.strip_prefix(']') {
             Some(rest) => return Some(rest),
@@ -149,9 +175,14 @@ fn parse_element<'t>(text: &'t str, fields: &mut SyslogFields) -> Option<&'t str
         if rest.starts_with(']') {
             continue;
         }
-        let (key, after) = rest.split_once("=\"")?;
-        let (value, after) = parse_quoted(after)?;
-        add(fields, &format!("{id}.{key}"), &value);
+        let (key, after) = rest.split_once('=')?;
+        let (value, after) = if let Some(quoted) = after.strip_prefix('"') {
+            parse_quoted(quoted)?
+        } else {
+            let (value, after) = after.split_at(after.find([' ', ']'])?);
+            (value.to_owned(), after)
+        };
+        add(fields, &format!("{prefix}{key}"), &value);
         rest = after;
     }
 }
@@ -177,23 +208,25 @@ fn parse_quoted(text: &str) -> Option<(String, &str)> {
 fn parse_rfc3164(text: &str, clock: SyslogClock, fields: &mut SyslogFields) {
     add(fields, "format", "rfc3164");
     let Some((time, rest)) = parse_timestamp(text, clock) else {
-        if !text.is_empty() {
-            add(fields, "message", text);
-        }
+        add_message(fields, text);
         return;
     };
     add(fields, "timestamp", &time);
     let Some(rest) = rest.strip_prefix(' ') else {
-        if !rest.is_empty() {
-            add(fields, "message", rest);
-        }
+        add_message(fields, rest);
         return;
     };
-    let Some((host, rest)) = rest.split_once(' ') else {
-        add(fields, "hostname", rest);
-        return;
+    let (host, after_host) = rest.split_once(' ').unwrap_or((rest, ""));
+    // Local messages have no host, and start with `app:` or `app[1]:`.
+    let rest = if host.contains([':', '[']) {
+        rest
+    } else {
+        add(fields, "hostname", host);
+        after_host
     };
-    add(fields, "hostname", host);
+    if rest.is_empty() {
+        return;
+    }
     let (app, mut rest) = rest.split_at(rest.find(['[', ':', ' ']).unwrap_or(rest.len()));
     add(fields, "app_name", app);
     if let Some(process) = rest.strip_prefix('[') {
@@ -205,8 +238,10 @@ fn parse_rfc3164(text: &str, clock: SyslogClock, fields: &mut SyslogFields) {
     }
     let rest = rest.strip_prefix(':').unwrap_or(rest);
     let message = rest.strip_prefix(' ').unwrap_or(rest);
-    if !message.is_empty() {
-        add(fields, "message", message);
+    // Without an application, the `CEF:` of the message is in its place.
+    match (app == "CEF").then(|| cef::parse(message)).flatten() {
+        Some(event) => fields.extend(event),
+        None => add_message(fields, message),
     }
 }
 
@@ -341,6 +376,44 @@ mod tests {
             &format!("{text} [open a=\"b\" hello"),
             &with(&[("message", "[open a=\"b\" hello")]),
         );
+    }
+
+    #[test]
+    fn parses_dialects() {
+        let with = |rest: &[(&'static str, &'static str)]| {
+            let head = [("format", "rfc3164"), ("timestamp", "2023-06-03T12:08:33Z")];
+            [head.as_slice(), rest].concat()
+        };
+        check(
+            " \tJun  3 12:08:33 cron[1]: started",
+            &with(&[("app_name", "cron"), ("proc_id", "1"), ("message", "started")]),
+        );
+        check(
+            r#"Jun  3 12:08:33 web shop: @cee: {"a":{"b":1}}"#,
+            &with(&[("hostname", "web"), ("app_name", "shop"), ("a.b", "1")]),
+        );
+        check(
+            r"Jun  3 12:08:33 web CEF:0|a\|b|c|d|e|f|9|act=x y\=z src=::1",
+            &with(&[
+                ("hostname", "web"),
+                ("app_name", "CEF"),
+                ("cef.version", "0"),
+                ("cef.device_vendor", "a|b"),
+                ("cef.device_product", "c"),
+                ("cef.device_version", "d"),
+                ("cef.device_event_class_id", "e"),
+                ("cef.name", "f"),
+                ("cef.severity", "9"),
+                ("cef.extension.act", "x y=z"),
+                ("cef.extension.src", "::1"),
+            ]),
+        );
+        check("CEF:0|a", &[("format", "rfc3164"), ("message", "CEF:0|a")]);
+        let clock = SyslogClock { now: 0, offset: 0 };
+        let found = parse(r#"<999>1 - - - - - [a=b c=d e="f"]"#, clock);
+        for (name, value) in [("facility_keyword", "unknown"), ("a", "b"), ("c", "d"), ("e", "f")] {
+            assert!(found.contains(&(name.to_owned(), value.to_owned())), "{name}");
+        }
     }
 
     #[test]

@@ -36,6 +36,7 @@ pub use names::{column_name, column_rank};
 pub use prefix::{is_searched, is_span_field_prefix, stored_fields};
 pub use span_lines::SpanLineWriter;
 pub use span_rows::span_rows;
+pub(crate) use stream::stream_text;
 pub use stream::{StreamLabels, StreamNameCache};
 pub use suggest::{guess_attribute_field, suggest_field};
 pub use typed::{

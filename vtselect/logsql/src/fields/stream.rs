@@ -46,17 +46,7 @@ impl StreamLabels<'_> {
 
     /// Formats the stream as `{name="…",resource_attr:service.name="…"}`, omitting empty labels.
     pub fn text(&self) -> String {
-        let mut out = String::from("{");
-        for (label, value) in self.non_empty() {
-            if out.len() > 1 {
-                out.push(',');
-            }
-            out.push_str(label);
-            out.push('=');
-            out.push_str(&AlwaysQuoted(value).to_string());
-        }
-        out.push('}');
-        out
+        stream_text(self.non_empty())
     }
 
     /// Returns the stream id: the tenant followed by a 128-bit hash of the labels. It depends on nothing else.
@@ -84,6 +74,15 @@ impl StreamLabels<'_> {
         }
         LogStreamId(id)
     }
+}
+
+/// Formats labels and their values as `{a="…",b="…"}`.
+pub(crate) fn stream_text<'l, 'v>(labels: impl IntoIterator<Item = (&'l str, &'v str)>) -> String {
+    let labels: Vec<String> = labels
+        .into_iter()
+        .map(|(label, value)| format!("{label}={}", AlwaysQuoted(value)))
+        .collect();
+    format!("{{{}}}", labels.join(","))
 }
 
 /// Caches the `_stream` and `_stream_id` values of each stream.

@@ -13,6 +13,7 @@ mod typed_values;
 pub use stats_query::{StatsColumns, StatsQueryError};
 pub use typed_values::InvalidComparison;
 
+use super::ast::pipes::AddedRows;
 use super::ast::{FieldPattern, LogsqlQuery, Pipe};
 use super::parse::{ParseContext, correct_typos};
 use crate::fields::TIME;
@@ -67,12 +68,12 @@ fn make_row_preserving(pipe: &mut Pipe) -> bool {
             true
         }
         Pipe::Union(union) => {
-            union.query.retain_row_preserving_pipes();
+            if let AddedRows::Query(query) = &mut union.rows {
+                query.retain_row_preserving_pipes();
+            }
             true
         }
         Pipe::Join(_) => true,
-        // Executing this pipe is not supported.
-        Pipe::SetStreamFields(_) => false,
         pipe => pipe.can_return_last_rows(),
     }
 }
@@ -101,7 +102,7 @@ mod tests {
                 "a | join by (x) (b | stats by (x) count() n)",
                 "a | join by (x) (b | stats by (x) count(*) as n)",
             ),
-            ("a | set_stream_fields b", "a"),
+            ("a | set_stream_fields b", "a | set_stream_fields b"),
         ] {
             let mut query = parse_query(given, &ParseContext::at(0)).expect(given);
             query.retain_row_preserving_pipes();

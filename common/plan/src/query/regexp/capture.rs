@@ -3,7 +3,7 @@
 use super::{RegexpError, build, translate};
 use regex::Regex;
 
-/// A regular expression for extraction and replacement, with its source pattern. `.` does not match a newline. Equality
+/// A regular expression for extraction and replacement, with its source pattern. `.` also matches a newline. Equality
 /// compares the patterns.
 #[derive(Clone, Debug)]
 pub struct CaptureRegexp {
@@ -13,7 +13,7 @@ pub struct CaptureRegexp {
 
 impl CaptureRegexp {
     pub fn new(text: &str) -> Result<Self, RegexpError> {
-        let compiled = build(&translate::translate(text)?, false)?;
+        let compiled = build(&translate::translate(text)?)?;
         let text = text.to_owned();
         Ok(Self { text, compiled })
     }
@@ -45,9 +45,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn named_groups_are_listed_and_dot_does_not_match_newline() {
+    fn named_groups_are_listed_and_dot_matches_newline() {
         let regexp = CaptureRegexp::new("(?P<ip>[0-9.]+)(x)(?<y>.)").expect("valid");
         assert_eq!(regexp.group_names().collect::<Vec<_>>(), ["ip", "y"]);
-        assert!(regexp.regex().is_match("1xy") && !regexp.regex().is_match("1x\n"));
+        assert!(regexp.regex().is_match("1xy") && regexp.regex().is_match("1x\n"));
     }
 }

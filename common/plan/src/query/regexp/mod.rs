@@ -51,8 +51,8 @@ impl FilterRegexp {
         let (body, parsed) = parse(text)?;
         let matcher = match LiteralMatcher::from_hir(&parsed, anchored) {
             Some(simple) => RegexpMatcher::Simple(simple),
-            None if anchored => RegexpMatcher::Regex(build(&format!("^(?:{body})$"), true)?),
-            None => RegexpMatcher::Regex(build(&body, true)?),
+            None if anchored => RegexpMatcher::Regex(build(&format!("^(?:{body})$"))?),
+            None => RegexpMatcher::Regex(build(&body)?),
         };
         let text = text.to_owned();
         Ok(Self {
@@ -124,9 +124,9 @@ fn parse(text: &str) -> Result<(String, Hir), RegexpError> {
     Ok((body, parsed))
 }
 
-fn build(pattern: &str, dot_matches_new_line: bool) -> Result<Regex, RegexpError> {
+fn build(pattern: &str) -> Result<Regex, RegexpError> {
     RegexBuilder::new(pattern)
-        .dot_matches_new_line(dot_matches_new_line)
+        .dot_matches_new_line(true)
         .size_limit(MAX_COMPILED_SIZE)
         .build()
         .map_err(|error| one_line_error(&error))

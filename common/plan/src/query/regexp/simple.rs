@@ -204,7 +204,7 @@ mod tests {
             let parsed = regex_syntax::ParserBuilder::new().dot_matches_new_line(true).build().parse(&expression);
             if let Some(simple) = parsed.ok().and_then(|parsed| LiteralMatcher::from_hir(&parsed, anchored)) {
                 let whole = format!("^(?:{expression})$");
-                let regex = crate::query::regexp::build(if anchored { &whole } else { &expression }, true).unwrap();
+                let regex = crate::query::regexp::build(if anchored { &whole } else { &expression }).unwrap();
                 prop_assert_eq!(simple.matches(&text), regex.is_match(&text));
             }
         }

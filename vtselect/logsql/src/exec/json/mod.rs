@@ -9,10 +9,11 @@ mod tests;
 use std::fmt::Write;
 
 use crate::ast::MESSAGE;
-use reader::{JsonNode, LenientJsonParser};
+use reader::{EscapedText, JsonNode, LenientJsonParser};
 
-/// Maximum length in bytes of an unpacked field name. An object that would produce a longer name is kept as JSON.
-pub const MAX_FIELD_NAME_BYTES: usize = 128;
+/// Maximum length of the name of an object that is flattened. The name of each member repeats it, so without a limit
+/// memory would grow with the square of the input's length.
+const MAX_OBJECT_NAME_BYTES: usize = 256;
 
 /// Appends a quoted JSON string. `<` and `'` are escaped, so that the output can be embedded in HTML.
 pub fn write_string(out: &mut String, s: &str) {
@@ -106,53 +107,39 @@ pub fn array_items(text: &str) -> Vec<String> {
         return Vec::new();
     }
     match LenientJsonParser::parse(text) {
-        Some(JsonNode::Array(items)) => items.into_iter().map(JsonNode::into_string).collect(),
+        Some(JsonNode::Array(items)) => items.iter().map(JsonNode::text).collect(),
         _ => Vec::new(),
     }
 }
 
-/// Flattens a JSON object into fields. Nested names are joined with dots, arrays stay JSON, and `null` is omitted.
-/// Returns `None` if the input is not an object. If a top-level name is too long, the whole object is returned as
-/// `_msg`.
-pub fn object_fields(text: &str, max_name_bytes: usize) -> Option<Vec<(String, String)>> {
+/// Flattens a JSON object into fields. Nested names are joined with dots, and `null` is omitted. Arrays, and the objects
+/// with the names in `preserved`, stay JSON. Returns `None` if the input is not an object.
+pub fn object_fields(text: &str, preserved: &[String]) -> Option<Vec<(String, String)>> {
     let Some(JsonNode::Object(members)) = begins_with(text, '{').then(|| LenientJsonParser::parse(text)).flatten()
     else {
         return None;
     };
     let mut fields = Vec::with_capacity(members.len());
-    if !flatten(&members, "", max_name_bytes, &mut fields) {
-        fields = vec![(MESSAGE.to_owned(), JsonNode::Object(members).into_string())];
-    }
+    flatten(&members, "", preserved, &mut fields);
     Some(fields)
 }
 
-/// Appends the flattened members to `fields`. Returns false and leaves `fields` unchanged if a name is too long.
-fn flatten<'t>(
-    members: &[(std::borrow::Cow<'t, str>, JsonNode<'t>)],
+/// Appends the flattened members to `fields`.
+fn flatten(
+    members: &[(EscapedText<'_>, JsonNode<'_>)],
     prefix: &str,
-    max_name_bytes: usize,
+    preserved: &[String],
     fields: &mut Vec<(String, String)>,
-) -> bool {
-    let original_len = fields.len();
+) {
     for (name, value) in members {
-        let name = if prefix.is_empty() {
-            name.clone().into_owned()
-        } else {
-            format!("{prefix}.{name}")
-        };
-        let added = match value {
-            JsonNode::Null => true,
-            JsonNode::Object(inner) if flatten(inner, &name, max_name_bytes, fields) => true,
-            _ if name.len() > max_name_bytes => false,
-            other => {
-                fields.push((name, other.clone().into_string()));
-                true
+        let name = format!("{prefix}{}", name.decode());
+        match value {
+            JsonNode::Null => {}
+            JsonNode::Object(inner) if name.len() <= MAX_OBJECT_NAME_BYTES && !preserved.contains(&name) => {
+                flatten(inner, &format!("{name}."), preserved, fields);
             }
-        };
-        if !added {
-            fields.truncate(original_len);
-            return false;
+            other if name.is_empty() => fields.push((MESSAGE.to_owned(), other.text())),
+            other => fields.push((name, other.text())),
         }
     }
-    true
 }

@@ -1,26 +1,27 @@
 //! Parses a JSON document into a tree that borrows from the input.
 
-use std::borrow::Cow;
 use std::fmt::{self, Write};
 
-/// Maximum nesting depth of arrays and objects.
-const MAX_DEPTH: u32 = 128;
+use crate::chars::find_unescaped;
 
-/// A JSON value. Numbers, `true` and `false` keep their source form.
-#[derive(Debug, Clone)]
+/// Maximum nesting depth of arrays and objects.
+const MAX_DEPTH: u32 = 300;
+
+/// A JSON value. Strings, numbers, `true` and `false` keep their source form.
+#[derive(Debug)]
 pub(super) enum JsonNode<'t> {
     Null,
     Literal(&'t str),
-    String(Cow<'t, str>),
+    String(EscapedText<'t>),
     Array(Vec<JsonNode<'t>>),
-    Object(Vec<(Cow<'t, str>, JsonNode<'t>)>),
+    Object(Vec<(EscapedText<'t>, JsonNode<'t>)>),
 }
 
 impl JsonNode<'_> {
     /// Returns the content of a string, or compact JSON for any other value.
-    pub(super) fn into_string(self) -> String {
+    pub(super) fn text(&self) -> String {
         match self {
-            Self::String(text) => text.into_owned(),
+            Self::String(text) => text.decode(),
             other => other.to_string(),
         }
     }
@@ -31,7 +32,7 @@ impl fmt::Display for JsonNode<'_> {
         match self {
             Self::Null => f.write_str("null"),
             Self::Literal(text) => f.write_str(text),
-            Self::String(text) => write_quoted(f, text),
+            Self::String(text) => write!(f, "\"{}\"", text.0),
             Self::Array(items) => {
                 f.write_char('[')?;
                 for (i, item) in items.iter().enumerate() {
@@ -44,8 +45,7 @@ impl fmt::Display for JsonNode<'_> {
                 f.write_char('{')?;
                 for (i, (name, value)) in members.iter().enumerate() {
                     f.write_str(if i == 0 { "" } else { "," })?;
-                    write_quoted(f, name)?;
-                    f.write_char(':')?;
+                    write!(f, "\"{}\":", name.0)?;
                     value.fmt(f)?;
                 }
                 f.write_char('}')
@@ -54,20 +54,21 @@ impl fmt::Display for JsonNode<'_> {
     }
 }
 
-fn write_quoted(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
-    f.write_char('"')?;
-    for c in text.chars() {
-        match c {
-            '"' => f.write_str("\\\"")?,
-            '\\' => f.write_str("\\\\")?,
-            '\n' => f.write_str("\\n")?,
-            '\r' => f.write_str("\\r")?,
-            '\t' => f.write_str("\\t")?,
-            c if c < ' ' => write!(f, "\\u{:04x}", u32::from(c))?,
-            c => f.write_char(c)?,
+/// The source text between the quotes of a JSON string.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct EscapedText<'t>(&'t str);
+
+impl EscapedText<'_> {
+    /// Returns the content of the string.
+    pub(super) fn decode(self) -> String {
+        let mut text = String::with_capacity(self.0.len());
+        let mut rest = self.0;
+        while let Some((plain, tail)) = rest.split_once('\\') {
+            text.push_str(plain);
+            rest = unescape(tail, &mut text).unwrap_or_default();
         }
+        text + rest
     }
-    f.write_char('"')
 }
 
 /// A recursive descent JSON parser that holds the unread input.
@@ -141,26 +142,11 @@ impl<'t> LenientJsonParser<'t> {
         }
     }
 
-    fn string(&mut self) -> Option<Cow<'t, str>> {
+    fn string(&mut self) -> Option<EscapedText<'t>> {
         let body = self.rest.strip_prefix('"')?;
-        let end = body.bytes().position(|b| matches!(b, b'"' | b'\\'))?;
-        let (plain, tail) = body.split_at_checked(end)?;
-        if let Some(rest) = tail.strip_prefix('"') {
-            self.rest = rest;
-            return Some(Cow::Borrowed(plain));
-        }
-        let mut text = plain.to_owned();
-        let mut rest = tail;
-        loop {
-            let end = rest.bytes().position(|b| matches!(b, b'"' | b'\\'))?;
-            let (plain, tail) = rest.split_at_checked(end)?;
-            text.push_str(plain);
-            if let Some(after) = tail.strip_prefix('"') {
-                self.rest = after;
-                return Some(Cow::Owned(text));
-            }
-            rest = unescape(tail.strip_prefix('\\')?, &mut text)?;
-        }
+        let end = find_unescaped(body, b'"')?;
+        self.rest = body.get(end + 1..)?;
+        body.get(..end).map(EscapedText)
     }
 
     fn skip_spaces(&mut self) {
@@ -181,10 +167,10 @@ impl<'t> LenientJsonParser<'t> {
 
 fn is_number(text: &str) -> bool {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
-    let special_values = ["nan", "inf", "infinity"];
+    let special_values = ["nan", "inf"];
     let number_byte = |b: u8| b.is_ascii_digit() || matches!(b, b'.' | b'e' | b'E' | b'-' | b'+');
     special_values.iter().any(|name| digits.eq_ignore_ascii_case(name))
-        || digits.starts_with(|c: char| c.is_ascii_digit()) && digits.bytes().all(number_byte)
+        || !digits.is_empty() && digits.bytes().all(number_byte)
 }
 
 /// Decodes the escape sequence after a backslash, appends it to `text` and returns the remaining input. An unknown
@@ -223,8 +209,8 @@ fn unescape_unicode<'t>(tail: &'t str, text: &mut String) -> &'t str {
             rest
         }
         None => {
-            text.push(char::REPLACEMENT_CHARACTER);
-            rest
+            text.push_str("\\u");
+            tail
         }
     }
 }

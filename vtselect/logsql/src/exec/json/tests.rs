@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::*;
 
 fn fields(text: &str) -> Option<Vec<(String, String)>> {
-    object_fields(text, MAX_FIELD_NAME_BYTES)
+    object_fields(text, &[])
 }
 
 fn pairs(pairs: &[(&str, &str)]) -> Option<Vec<(String, String)>> {
@@ -43,14 +43,32 @@ fn objects_become_fields() {
 }
 
 #[test]
-fn names_that_are_too_long_keep_the_object_as_text() {
-    let text = r#"{"foo":"bar","baz":{"abc":"y"}}"#;
-    assert_eq!(object_fields(text, 7), pairs(&[("foo", "bar"), ("baz.abc", "y")]));
+fn only_an_object_with_an_oversized_name_stays_json() {
+    let longest = "k".repeat(MAX_OBJECT_NAME_BYTES);
     assert_eq!(
-        object_fields(text, 3),
-        pairs(&[("foo", "bar"), ("baz", "{\"abc\":\"y\"}")])
+        fields(&format!(
+            r#"{{"{longest}":{{"a":1}},"{longest}x":{{"a":2}},"{longest}y":3}}"#
+        )),
+        Some(vec![
+            (format!("{longest}.a"), "1".to_owned()),
+            (format!("{longest}x"), r#"{"a":2}"#.to_owned()),
+            (format!("{longest}y"), "3".to_owned()),
+        ])
     );
-    assert_eq!(object_fields(text, 2), pairs(&[("_msg", text)]));
+}
+
+#[test]
+fn nested_strings_keep_their_escapes() {
+    assert_eq!(
+        fields(r#"{"a":["\u00e9\/\\"],"b":"\u00e9\/\\","c":"\ud83d"}"#),
+        pairs(&[("a", r#"["\u00e9\/\\"]"#), ("b", "é/\\"), ("c", "\\ud83d")])
+    );
+}
+
+#[test]
+fn empty_names_and_loose_numbers_are_accepted() {
+    assert_eq!(fields(r#"{"":.5}"#), pairs(&[("_msg", ".5")]));
+    assert_eq!(fields(r#"{"":{"a":1}}"#), pairs(&[(".a", "1")]));
 }
 
 #[test]

@@ -22,9 +22,10 @@ pub(super) fn strip_colors(text: &str) -> Cow<'_, str> {
     let mut out = first.to_owned();
     for part in parts {
         // Skip the parameter and intermediate characters, then the final character.
-        let end = part.find(|c: char| !(' '..='?').contains(&c));
-        let tail = end.and_then(|end| part.get(end..)).unwrap_or("");
-        out.push_str(tail.strip_prefix(|c: char| ('@'..='~').contains(&c)).unwrap_or(tail));
+        let tail = part
+            .trim_start_matches(|c: char| ('0'..='?').contains(&c))
+            .trim_start_matches(|c: char| (' '..='/').contains(&c));
+        out.push_str(tail.strip_prefix(|c: char| ('0'..='~').contains(&c)).unwrap_or(tail));
     }
     Cow::Owned(out)
 }

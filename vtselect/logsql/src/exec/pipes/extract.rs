@@ -3,9 +3,9 @@
 use super::PipeCondition;
 use super::overwrite::resolve_overwrite;
 use crate::ast::pipes;
-use crate::exec::{ArcStr, RowBlock};
+use crate::exec::{ArcStr, RowBlock, logfmt};
 use crate::pattern::PatternStep;
-use vtselect_go_formats::logfmt::parse_quoted;
+use vtselect_go_formats::logfmt::parse_in_quotes;
 
 pub(super) fn apply(args: &pipes::ExtractPipe, condition: &PipeCondition, rows: &mut RowBlock) {
     let steps = &args.steps;
@@ -85,7 +85,7 @@ pub(super) fn extract_values(steps: &[PatternStep], text: &str) -> Vec<String> {
 /// Returns the placeholder's value, and the input after the following literal `next` if that is found. A quoted value
 /// is unquoted, and the literal must then follow immediately.
 fn match_placeholder<'t>(step: &PatternStep, next: &str, text: &'t str) -> Option<(String, Option<&'t str>)> {
-    if let Some((value, length)) = parse_quoted(text).filter(|_| step.option != "plain") {
+    if let Some((value, length)) = parse_in_quotes(text, logfmt::QUOTES).filter(|_| step.option != "plain") {
         let tail = text.get(length..).and_then(|tail| tail.strip_prefix(next));
         return Some((value, tail));
     }

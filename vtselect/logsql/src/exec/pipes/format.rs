@@ -1,12 +1,12 @@
 //! `format`: builds a string from fields using a template.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{GeneralPurpose, PAD};
+use base64::{Engine, alphabet};
+use common_plan::query::scalar::parse_unix_timestamp;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use super::PipeCondition;
 use super::overwrite::resolve_overwrite;
-use super::unix_time::parse_unix_time;
 use crate::ast::pipes;
 use crate::exec::groups::ColumnSlice;
 use crate::exec::{ArcStr, RowBlock, json};
@@ -14,6 +14,9 @@ use crate::value::{format_duration, format_float, format_ipv4, format_rfc3339, p
 
 /// The characters that `urlencode` escapes. A space becomes `+` instead.
 const URL_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b' ');
+
+/// Standard Base64. As in Go, the unused bits of the last character may have any value.
+const BASE64: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
 
 pub(super) fn apply(args: &pipes::FormatPipe, condition: &PipeCondition, rows: &mut RowBlock) {
     let mask = condition.mask(rows);
@@ -57,8 +60,8 @@ fn write_value(out: &mut String, option: &str, value: &str) {
         "urldecode" => Some(from_utf8_lossy(&Vec::from_iter(percent_decode_str(
             &value.replace('+', " "),
         )))),
-        "base64encode" => Some(STANDARD.encode(value)),
-        "base64decode" => STANDARD.decode(value).ok().map(|bytes| from_utf8_lossy(&bytes)),
+        "base64encode" => Some(BASE64.encode(value)),
+        "base64decode" => base64_decode(value),
         "time" => parse_unix_time(value).map(format_rfc3339),
         "duration" => parse_int(value).map(format_duration),
         "duration_seconds" => parse_duration(value).map(|ns| format_float(ns as f64 / 1e9)),
@@ -72,19 +75,32 @@ fn write_value(out: &mut String, option: &str, value: &str) {
 
 /// Converts a character to uppercase, unless the result would be several characters.
 fn to_upper(c: char) -> char {
-    single_char_or(c.to_uppercase(), c)
+    let mut upper = c.to_uppercase();
+    if upper.len() == 1 { upper.next().unwrap_or(c) } else { c }
 }
 
-/// Converts a character to lowercase, unless the result would be several characters.
+/// Converts a character to lowercase. Only `İ` has a second character, a combining dot, which is dropped.
 fn to_lower(c: char) -> char {
-    single_char_or(c.to_lowercase(), c)
+    c.to_lowercase().next().unwrap_or(c)
 }
 
-fn single_char_or(mut chars: impl Iterator<Item = char>, fallback: char) -> char {
-    match (chars.next(), chars.next()) {
-        (Some(c), None) => c,
-        _ => fallback,
-    }
+/// Parses a Unix timestamp into nanoseconds. Its unit is the largest of seconds, milliseconds, microseconds and
+/// nanoseconds that gives a representable time.
+fn parse_unix_time(text: &str) -> Option<i64> {
+    let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let nanos = parse_unix_timestamp(digits)?;
+    let has_smaller_unit = digits.parse::<f64>().is_ok_and(|number| number < 1e16);
+    let nanos = match i64::try_from(nanos) {
+        Err(_) if has_smaller_unit => i64::try_from(nanos / 1_000).ok()?,
+        nanos => nanos.ok()?,
+    };
+    Some(if text.starts_with('-') { -nanos } else { nanos })
+}
+
+/// Decodes Base64 that may be wrapped into lines.
+fn base64_decode(value: &str) -> Option<String> {
+    let bytes = BASE64.decode(value.replace(['\r', '\n'], "")).ok()?;
+    Some(from_utf8_lossy(&bytes))
 }
 
 /// Rows hold strings, so invalid UTF-8 becomes replacement characters.
@@ -121,13 +137,22 @@ mod tests {
         for (option, value, expected) in [
             ("q", "a\"b", r#""a\"b""#),
             ("uc", "aßц", "AßЦ"),
-            ("lc", "AЦ", "aц"),
+            ("lc", "AЦİ", "aцi"),
             ("urlencode", "a b&ц~", "a+b%26%D1%86%7E"),
             ("urldecode", "a+b%20%d1%86%4%zz%", "a b ц%4%zz%"),
             ("hexencode", "aц", "61D186"),
             ("hexdecode", "61d186zz4", "aцzz4"),
             ("base64decode", "al", "al"),
+            ("base64decode", "YR==\n", "a"),
             ("time", "1717328141", "2024-06-02T11:35:41Z"),
+            ("time", "1717328141123.5", "2024-06-02T11:35:41.1235Z"),
+            ("time", "1717328141123456", "2024-06-02T11:35:41.123456Z"),
+            ("time", "1717328141123456789", "2024-06-02T11:35:41.123456789Z"),
+            ("time", "-1.5", "1969-12-31T23:59:58.5Z"),
+            ("time", "1.7e9", "2023-11-14T22:13:20Z"),
+            ("time", "4294967295", "2106-02-07T06:28:15Z"),
+            ("time", "9999999999", "1970-04-26T17:46:39.999Z"),
+            ("time", "99999999999999999999", "99999999999999999999"),
             ("time", "x", "x"),
             ("duration", "12345", "12µs345ns"),
             ("duration", "1.5", "1.5"),

@@ -1,6 +1,6 @@
 //! `join`: a hash join that adds the fields of a subquery's rows to the input rows with the same key.
 
-use crate::ast::pipes;
+use crate::ast::pipes::{self, AddedRows};
 use crate::exec::groups::{ColumnSlice, GroupKeyTable};
 use crate::exec::row_store::RowStore;
 use crate::exec::rows::{OUTPUT_BLOCK_ROWS, RowColumn};
@@ -45,10 +45,13 @@ impl JoinExec {
         };
         let by = &self.args.by;
         let memory = &mut self.memory;
-        self.context.subqueries.run(&self.args.query, &mut |rows| {
-            right.add(rows, by, memory)?;
-            Ok(RowDemand::More)
-        })?;
+        match &self.args.rows {
+            AddedRows::Query(query) => self.context.subqueries.run(query, &mut |rows| {
+                right.add(rows, by, memory)?;
+                Ok(RowDemand::More)
+            })?,
+            AddedRows::Literal(rows) => right.add(RowBlock::from_pairs(rows), by, memory)?,
+        }
         Ok(right)
     }
 

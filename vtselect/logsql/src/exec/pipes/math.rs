@@ -24,7 +24,7 @@ struct MathEvaluator<'a> {
 impl MathEvaluator<'_> {
     fn evaluate(&self, expr: &MathExpr) -> Vec<MathNumber> {
         match expr {
-            MathExpr::Number(nearest, text) => vec![MathNumber::from_parsed(*nearest, text); self.rows.len()],
+            MathExpr::Number(nearest, text, _) => vec![MathNumber::from_parsed(*nearest, text); self.rows.len()],
             MathExpr::Field(name) => self.evaluate_field(name),
             MathExpr::Negate(inner) => {
                 let mut values = self.evaluate(inner);

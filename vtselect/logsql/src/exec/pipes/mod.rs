@@ -35,6 +35,7 @@ mod per_block;
 mod replace;
 mod running_stats;
 mod sample;
+mod set_stream_fields;
 mod sort;
 mod split;
 mod stats;
@@ -44,7 +45,6 @@ mod time_add;
 mod top;
 mod union_pipe;
 mod uniq;
-mod unix_time;
 mod unpack;
 mod unpack_words;
 mod unroll;
@@ -125,6 +125,7 @@ pub(super) fn build(node: &PipeNode, context: &ExecContext) -> Result<Box<dyn Pi
         PipeNode::ReplaceRegexp(args) => block_if(args, condition(&args.condition)?, replace::regexp),
         PipeNode::RunningStats(args) => Box::new(running_stats::RunningStatsExec::running(args, memory())),
         PipeNode::Sample(args) => block(args, sample::apply),
+        PipeNode::SetStreamFields(args) => block_if(args, condition(&args.condition)?, set_stream_fields::apply),
         PipeNode::Sort(args) => sort::new(args, memory()),
         PipeNode::Split(args) => block(args, split::apply),
         PipeNode::Stats(args) => Box::new(stats::StatsExec::new(args, context, memory())?),
@@ -138,11 +139,9 @@ pub(super) fn build(node: &PipeNode, context: &ExecContext) -> Result<Box<dyn Pi
         PipeNode::UnpackSyslog(args) => unpack::new_syslog(args, condition(&args.condition)?, now),
         PipeNode::UnpackWords(args) => block(args, unpack_words::apply),
         PipeNode::Unroll(args) => Box::new(unroll::UnrollExec::new(args, condition(&args.condition)?)),
-        PipeNode::BlockStats(_)
-        | PipeNode::QueryStats(_)
-        | PipeNode::SetStreamFields(_)
-        | PipeNode::StatsRemote(_)
-        | PipeNode::StreamContext(_) => return Err(ExecError::unsupported_pipe(node.name())),
+        PipeNode::BlockStats(_) | PipeNode::QueryStats(_) | PipeNode::StatsRemote(_) | PipeNode::StreamContext(_) => {
+            return Err(ExecError::unsupported_pipe(node.name()));
+        }
     })
 }
 

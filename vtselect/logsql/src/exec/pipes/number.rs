@@ -129,14 +129,15 @@ impl MathNumber {
         exact_result.unwrap_or_else(|| Self::Float(apply_f64(op, self.to_f64(), other.to_f64())))
     }
 
-    /// Rounds to the nearest multiple of `nearest`, with ties away from zero. An infinite number has no such multiple.
+    /// Rounds to the nearest multiple of `nearest`, with ties away from zero. Returns NaN if the number is infinite or
+    /// `nearest` is 0.
     pub(super) fn round_to(self, nearest: Self) -> Self {
         match self.as_integer_pair(nearest) {
             Some((n, size)) if size != 0 => {
                 let size = size.abs();
                 Self::from_integer((n.abs() + size / 2) / size * size * n.signum())
             }
-            Some(_) => self,
+            Some(_) => Self::NAN,
             None => Self::Float(round(self.to_f64(), nearest.to_f64())),
         }
     }
@@ -157,7 +158,8 @@ fn apply_f64(op: MathOp, a: f64, b: f64) -> f64 {
         MathOp::Power => a.powf(b),
         MathOp::Multiply => a * b,
         MathOp::Divide => a / b,
-        MathOp::Modulo => a % b,
+        // Adding zero turns -0 into 0.
+        MathOp::Modulo => a % b + 0.0,
         MathOp::Add => a + b,
         MathOp::Subtract => a - b,
         MathOp::And => bitwise(a, b, |a, b| a & b),
@@ -179,15 +181,12 @@ fn bitwise(a: f64, b: f64, function: fn(u64, u64) -> u64) -> f64 {
 
 fn round(value: f64, nearest: f64) -> f64 {
     let nearest = nearest.abs();
-    if nearest.is_nan() || !value.is_finite() {
+    if nearest.is_nan() || nearest == 0.0 || !value.is_finite() {
         return f64::NAN;
     }
     let magnitude = truncate_f64(value.abs() + nearest / 2.0, nearest, 0.0);
-    if nearest > 0.0 {
-        magnitude.copysign(value)
-    } else {
-        value
-    }
+    // Adding zero turns -0 into 0.
+    magnitude.copysign(value) + 0.0
 }
 
 #[cfg(test)]
@@ -203,11 +202,11 @@ mod tests {
             (-2.5, 1.0, -3.0),
             (1.005, 0.1, 1.0),
             (17.0, 5.0, 15.0),
-            (17.0, 0.0, 17.0),
         ] {
             assert_eq!(round(value, nearest), expected, "{value} {nearest}");
         }
         assert!(round(f64::NEG_INFINITY, 1.0).is_nan() && round(1.0, f64::NAN).is_nan());
+        assert!(round(17.0, 0.0).is_nan());
     }
 
     #[test]

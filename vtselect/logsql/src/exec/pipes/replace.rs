@@ -23,6 +23,10 @@ pub(super) fn substring(args: &pipes::ReplacePipe, condition: &PipeCondition, ro
 
 pub(super) fn regexp(args: &pipes::ReplaceRegexpPipe, condition: &PipeCondition, rows: &mut RowBlock) {
     update_column(rows, &args.field, &condition.mask(rows), |value| {
+        // An empty field is absent, so not even an empty match creates it.
+        if value.is_empty() {
+            return Cow::Borrowed(value);
+        }
         let regex = args.regexp.regex();
         regex.replacen(value, limit_or_max(args.limit), args.replacement.as_str())
     });

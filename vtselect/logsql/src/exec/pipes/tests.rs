@@ -42,6 +42,7 @@ const PIPES: &[&str] = &[
     "hash(a) as h",
     "join by (a) (x) prefix p_",
     "join by (a, b) (x) inner",
+    "join by (a) rows({a=1, c=2}, {a=1, b=3})",
     "json_array_concat ',' from _msg as j",
     "json_array_len(_msg) as l",
     "last 2 by (_time)",
@@ -57,6 +58,7 @@ const PIPES: &[&str] = &[
     "replace ('1', '<one>') at a limit 1",
     "replace_regexp if (b:*) ('(.)a', '$1-$1')",
     "running_stats by (x) count() c, sum(a, b) s, min(a) lo, max(b) hi, first(a) f, last(b) offset 1 l",
+    "set_stream_fields if (x:*) b, a*",
     "sort",
     "sort by (a, b desc) desc rank as r",
     "sort by (b) offset 2",
@@ -342,7 +344,6 @@ fn unsupported_pipes_are_rejected_by_name() {
         ("stream_context before 1", "stream_context"),
         ("block_stats", "block_stats"),
         ("query_stats", "query_stats"),
-        ("set_stream_fields a", "set_stream_fields"),
     ] {
         let error = pipeline(&[pipe], &context()).err().expect(pipe);
         assert_eq!(error.to_string(), format!("pipe `{name}` is not supported"));
@@ -420,6 +421,49 @@ fn string_pipes_handle_edge_cases_and_non_ascii_input() {
         message("unpack_words", "à la carte, 1_2"),
         "[\"à\",\"la\",\"carte\",\"1_2\"]"
     );
+    assert_eq!(message("decolorize", "\u{1b}[3 1mx"), "mx");
     assert_eq!(message("split ''", "aé"), "[\"a\",\"é\"]");
     assert_eq!(message("decolorize", "a\u{1b}[1;31mb\u{1b}[0mc\u{1b}["), "abc");
+}
+
+#[test]
+fn edge_cases_have_the_results_of_victoriatraces() {
+    // The value of `a`, the pipe, and the resulting value of `r`, which is `old` before.
+    for (input, pipe, expected) in [
+        ("6", "math a&3 as r", "2"),
+        ("-4", "math a % 2 as r", "0"),
+        ("-0.2", "math round(a, 1) as r", "0"),
+        ("x\ny", "extract_regexp '(?P<r>.+)' from a", "x\ny"),
+        ("k='x y' z", "extract 'k=<r> ' from a", "x y"),
+        ("r='x y' z", "unpack_logfmt from a", "x y"),
+        ("", "unpack_logfmt from a fields (r)", ""),
+        ("", "unpack_logfmt from absent fields (r)", ""),
+        (r#"{"r":{"b":1}}"#, "unpack_json from a preserve_keys (r)", r#"{"b":1}"#),
+        (
+            "1",
+            "pack_json fields (r, absent, a, a*) as r",
+            r#"{"r":"old","a":"1"}"#,
+        ),
+        ("1", "pack_logfmt fields (r, absent, a) as r", "r=old absent= a=1"),
+        ("", "pack_logfmt as r", "r=old"),
+    ] {
+        let (found, _) = run(&[pipe], [RowBlock::from_pairs(&[vec![("a", input), ("r", "old")]])]);
+        let result = found.iter().flatten().find(|(name, _)| name == "r");
+        assert_eq!(result.map_or("", |(_, value)| value.as_str()), expected, "{pipe}");
+    }
+    let (found, _) = run(&["replace_regexp ('^$', x) at absent"], [numbered_rows(1)]);
+    assert_eq!(found, [[("a".to_owned(), "0".to_owned())]]);
+}
+
+#[test]
+fn set_stream_fields_changes_only_the_selected_rows() {
+    let row = |kind| vec![("b", "x y"), ("a", kind), ("_stream", "{}"), ("_stream_id", "7")];
+    let pipes = [
+        "set_stream_fields if (a:1) b, a*, absent",
+        "format '<_stream><_stream_id>'",
+        "fields _msg",
+    ];
+    let (found, _) = run(&pipes, [RowBlock::from_pairs(&[row("1"), row("2")])]);
+    let values: Vec<&str> = found.iter().flatten().map(|(_, value)| value.as_str()).collect();
+    assert_eq!(values, [r#"{a="1",b="x y"}"#, "{}7"]);
 }

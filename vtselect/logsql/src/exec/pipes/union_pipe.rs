@@ -1,10 +1,10 @@
-//! `union`: emits the rows of a subquery after the input rows.
+//! `union`: emits the rows of a subquery or of `rows(...)` after the input rows.
 
-use crate::ast::{LogsqlQuery, pipes};
+use crate::ast::pipes::{self, AddedRows};
 use crate::exec::{ExecContext, ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
 pub(super) struct UnionExec {
-    query: LogsqlQuery,
+    added: AddedRows,
     context: ExecContext,
     demand: RowDemand,
 }
@@ -12,7 +12,7 @@ pub(super) struct UnionExec {
 impl UnionExec {
     pub(super) fn new(args: &pipes::UnionPipe, context: &ExecContext) -> Self {
         Self {
-            query: args.query.clone(),
+            added: args.rows.clone(),
             context: context.clone(),
             demand: RowDemand::More,
         }
@@ -26,9 +26,12 @@ impl PipeExec for UnionExec {
     }
 
     fn finish(&mut self, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
-        match self.demand {
-            RowDemand::More => self.context.subqueries.run_with_weights(&self.query, out),
-            RowDemand::Enough => Ok(()),
+        if self.demand == RowDemand::Enough {
+            return Ok(());
+        }
+        match &self.added {
+            AddedRows::Query(query) => self.context.subqueries.run_with_weights(query, out),
+            AddedRows::Literal(rows) => out(RowBlock::from_pairs(rows)).map(drop),
         }
     }
 }

@@ -29,6 +29,7 @@ pub(super) fn new_syslog(args: &pipes::UnpackSyslogPipe, condition: PipeConditio
         condition: None,
         from: args.from.clone(),
         fields: Vec::new(),
+        preserve_keys: Vec::new(),
         result_prefix: args.result_prefix.clone(),
         overwrite,
     };
@@ -40,8 +41,7 @@ pub(super) fn new_syslog(args: &pipes::UnpackSyslogPipe, condition: PipeConditio
 fn parse_fields(args: &pipes::UnpackPipe, format: UnpackFormat, text: &str) -> Vec<(ArcStr, ArcStr)> {
     let found = match format {
         UnpackFormat::Json if !json::begins_with(text, '{') => return Vec::new(),
-        UnpackFormat::Json => json::object_fields(text, json::MAX_FIELD_NAME_BYTES).unwrap_or_default(),
-        UnpackFormat::Logfmt if text.is_empty() => return Vec::new(),
+        UnpackFormat::Json => json::object_fields(text, &args.preserve_keys).unwrap_or_default(),
         UnpackFormat::Logfmt => logfmt::parse(text),
         UnpackFormat::Syslog(clock) => syslog::parse(text, clock),
     };
@@ -63,8 +63,9 @@ fn parse_fields(args: &pipes::UnpackPipe, format: UnpackFormat, text: &str) -> V
 }
 
 fn apply(args: &pipes::UnpackPipe, format: UnpackFormat, condition: &PipeCondition, rows: &mut RowBlock) {
-    let Some(source) = rows.column(&args.from).map(|column| column.values.clone()) else {
-        return;
+    let source = match rows.column(&args.from) {
+        Some(column) => column.values.clone(),
+        None => vec![ArcStr::default(); rows.len()],
     };
     let mask = condition.mask(rows);
     let mut writer = RowFieldWriter::new(rows, args.overwrite);

@@ -2,24 +2,23 @@
 
 use std::fmt;
 
-use super::{PipeSyntax, quoted, write_by};
-use crate::ast::{LogsqlQuery, PipeChild};
+use super::{AddedRows, PipeSyntax, quoted, write_by};
+use crate::ast::PipeChild;
 use crate::parse::Result;
 use crate::parse::cursor::LogsqlCursor;
 use crate::parse::fields::non_empty_names_in_parens;
-use crate::parse::query::query_in_parens;
 use crate::quote::MaybeQuoted;
 
-/// Joins the input with the rows of a subquery.
+/// Joins the input with the rows of a subquery or of `rows(...)`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct JoinPipe {
     /// The join key fields, at least one.
     pub by: Vec<String>,
-    /// The subquery.
-    pub query: LogsqlQuery,
+    /// The right side of the join.
+    pub rows: AddedRows,
     /// If true, rows without a match are dropped.
     pub inner: bool,
-    /// Prefix for the names of the subquery's fields.
+    /// Prefix for the names of the added fields.
     pub prefix: String,
 }
 
@@ -29,7 +28,7 @@ impl PipeSyntax for JoinPipe {
             c.eat("on");
         }
         let by = non_empty_names_in_parens(c, "the fields to join by")?;
-        let query = query_in_parens(c)?;
+        let rows = AddedRows::parse(c)?;
         let inner = c.eat("inner");
         let prefix = if c.eat("prefix") {
             c.value("a prefix")?
@@ -38,15 +37,15 @@ impl PipeSyntax for JoinPipe {
         };
         Ok(Self {
             by,
-            query,
-            inner,
+            rows,
+            inner: inner || c.eat("inner"),
             prefix,
         })
     }
 
     fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_by(f, "by", quoted(&self.by))?;
-        write!(f, " ({})", self.query)?;
+        write!(f, " {}", self.rows)?;
         f.write_str(if self.inner { " inner" } else { "" })?;
         if self.prefix.is_empty() {
             Ok(())
@@ -56,6 +55,6 @@ impl PipeSyntax for JoinPipe {
     }
 
     fn for_each_part(&mut self, visit: &mut dyn FnMut(PipeChild<'_>)) {
-        visit(PipeChild::Query(&mut self.query));
+        self.rows.visit_query(visit);
     }
 }

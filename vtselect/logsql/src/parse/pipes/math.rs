@@ -12,7 +12,7 @@ use crate::quote::{AlwaysQuoted, MaybeQuoted};
 use crate::value::{is_number_prefix, parse_number_or_unit};
 
 /// Symbols that end an operand.
-const OPERAND_END: &[&str] = &["=", "+", "-", "*", "/", "%", "^", ",", "(", ")", "|", "!"];
+const OPERAND_END: &[&str] = &["=", "+", "-", "*", "/", "%", "^", "&", ",", "(", ")", "|", "!"];
 /// Maximum depth of an expression tree.
 const MAX_DEPTH: u32 = 200;
 
@@ -35,8 +35,9 @@ pub struct MathEntry {
 /// An arithmetic expression.
 #[derive(Debug, Clone)]
 pub enum MathExpr {
-    /// A number in any notation, with its source text.
-    Number(f64, String),
+    /// A number in any notation, with its source text and whether that was in quotes. The quotes are part of the
+    /// default name of the result.
+    Number(f64, String, bool),
     /// The value of a field.
     Field(String),
     /// Unary minus.
@@ -51,7 +52,7 @@ pub enum MathExpr {
 impl PartialEq for MathExpr {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Number(_, a), Self::Number(_, b)) | (Self::Field(a), Self::Field(b)) => a == b,
+            (Self::Number(_, a, _), Self::Number(_, b, _)) | (Self::Field(a), Self::Field(b)) => a == b,
             (Self::Negate(a), Self::Negate(b)) => a == b,
             (Self::Binary(op, a, b), Self::Binary(other, c, d)) => op == other && a == c && b == d,
             (Self::Call(func, a), Self::Call(other, b)) => func == other && a == b,
@@ -225,6 +226,7 @@ fn operand(c: &mut LogsqlCursor<'_>) -> Result<(MathExpr, u32)> {
     if let Some(func) = MathFunc::here(c) {
         return call(c, func);
     }
+    let is_quoted = c.token().kind == LogsqlTokenKind::Quoted;
     let text = c.compound("a field, a number, a function or '('", OPERAND_END)?;
     if !is_number_prefix(&text) {
         return Ok((
@@ -233,7 +235,7 @@ fn operand(c: &mut LogsqlCursor<'_>) -> Result<(MathExpr, u32)> {
         ));
     }
     match parse_number_or_unit(&text) {
-        Some(number) => Ok((MathExpr::Number(number, text), 1)),
+        Some(number) => Ok((MathExpr::Number(number, text, is_quoted), 1)),
         None => Err(c.error_at(mark, format!("expected a number, found '{text}'"))),
     }
 }
@@ -268,8 +270,8 @@ impl fmt::Display for MathEntry {
 impl fmt::Display for MathExpr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Number(_, text) if text.chars().all(crate::chars::is_token_char) => f.write_str(text),
-            Self::Number(_, text) => AlwaysQuoted(text).fmt(f),
+            Self::Number(_, text, false) if text.chars().all(crate::chars::is_token_char) => f.write_str(text),
+            Self::Number(_, text, _) => AlwaysQuoted(text).fmt(f),
             Self::Field(name) if FUNCTIONS.contains(&name.to_lowercase().as_str()) => AlwaysQuoted(name).fmt(f),
             Self::Field(name) => MaybeQuoted(name).fmt(f),
             Self::Negate(inner) if matches!(**inner, Self::Binary(..)) => write!(f, "-({inner})"),
@@ -334,6 +336,7 @@ mod tests {
                 "math \"2024-01-01T00:00:00Z\" as r",
                 "math \"2024-01-01T00:00:00Z\" as r",
             ),
+            ("math a / \"5m\"", r#"math (a / "5m") as "a / \"5m\"""#),
             ("math \"a-b\" as r", "math \"a-b\" as r"),
         ] {
             assert_eq!(canonical(input), expected, "{input}");

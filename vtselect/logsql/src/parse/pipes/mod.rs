@@ -4,6 +4,7 @@
 //! To add a pipe, add a file (or reuse an existing argument type) and a line in the table. This module is independent
 //! of how pipes are executed.
 
+mod added_rows;
 mod coalesce;
 mod collapse_nums;
 mod decolorize;
@@ -46,6 +47,7 @@ use super::cursor::LogsqlCursor;
 use super::{Result, typos};
 use crate::ast::PipeChild;
 
+pub use added_rows::AddedRows;
 pub use coalesce::CoalescePipe;
 pub use collapse_nums::CollapseNumsPipe;
 pub use decolorize::DecolorizePipe;

@@ -2,31 +2,30 @@
 
 use std::fmt;
 
-use super::PipeSyntax;
-use crate::ast::{LogsqlQuery, PipeChild};
+use super::{AddedRows, PipeSyntax};
+use crate::ast::PipeChild;
 use crate::parse::Result;
 use crate::parse::cursor::LogsqlCursor;
-use crate::parse::query::query_in_parens;
 
-/// Appends the rows of a subquery.
+/// Appends the rows of a subquery or of `rows(...)`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct UnionPipe {
-    /// The subquery.
-    pub query: LogsqlQuery,
+    /// The rows to append.
+    pub rows: AddedRows,
 }
 
 impl PipeSyntax for UnionPipe {
     fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         Ok(Self {
-            query: query_in_parens(c)?,
+            rows: AddedRows::parse(c)?,
         })
     }
 
     fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, " ({})", self.query)
+        write!(f, " {}", self.rows)
     }
 
     fn for_each_part(&mut self, visit: &mut dyn FnMut(PipeChild<'_>)) {
-        visit(PipeChild::Query(&mut self.query));
+        self.rows.visit_query(visit);
     }
 }

@@ -1,12 +1,13 @@
-//! `unpack_json if (...) from f fields (a, b*) result_prefix p keep_original_fields`, `unpack_logfmt ...`.
+//! `unpack_json if (...) from f fields (a, b*) preserve_keys (c) result_prefix p keep_original_fields`,
+//! `unpack_logfmt ...`.
 
 use std::fmt;
 
-use super::{OverwriteMode, PipeSyntax, visit_condition, write_by, write_condition, write_name};
+use super::{OverwriteMode, PipeSyntax, quoted, visit_condition, write_by, write_condition, write_name};
 use crate::ast::{FieldPattern, LogsqlFilter, PipeChild};
 use crate::parse::Result;
 use crate::parse::cursor::LogsqlCursor;
-use crate::parse::fields::{MESSAGE, at_any_or_end, name, patterns_in_parens};
+use crate::parse::fields::{MESSAGE, at_any_or_end, name, names_in_parens, patterns_in_parens};
 use crate::parse::filter::condition;
 
 /// Unpacks the fields that are encoded in a string.
@@ -18,6 +19,8 @@ pub struct UnpackPipe {
     pub from: String,
     /// The fields to unpack. Empty means all fields.
     pub fields: Vec<FieldPattern>,
+    /// The names of the JSON objects that are not flattened.
+    pub preserve_keys: Vec<String>,
     /// Prefix for the names of the unpacked fields.
     pub result_prefix: String,
     /// How existing fields are treated.
@@ -25,11 +28,17 @@ pub struct UnpackPipe {
 }
 
 impl PipeSyntax for UnpackPipe {
-    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
+    fn parse(c: &mut LogsqlCursor<'_>, pipe: &str) -> Result<Self> {
         let condition = condition(c)?;
         let from = source_field(
             c,
-            &["fields", "result_prefix", "keep_original_fields", "skip_empty_results"],
+            &[
+                "fields",
+                "preserve_keys",
+                "result_prefix",
+                "keep_original_fields",
+                "skip_empty_results",
+            ],
         )?;
         let mut fields = if c.eat("fields") {
             patterns_in_parens(c)?
@@ -39,10 +48,16 @@ impl PipeSyntax for UnpackPipe {
         if fields.iter().any(FieldPattern::is_all) {
             fields.clear();
         }
+        let preserve_keys = if pipe == "unpack_json" && c.eat("preserve_keys") {
+            names_in_parens(c)?
+        } else {
+            Vec::new()
+        };
         Ok(Self {
             condition,
             from,
             fields,
+            preserve_keys,
             result_prefix: result_prefix(c)?,
             overwrite: OverwriteMode::parse(c),
         })
@@ -52,6 +67,7 @@ impl PipeSyntax for UnpackPipe {
         write_condition(f, &self.condition)?;
         write_name(f, "from", &self.from, MESSAGE)?;
         write_by(f, "fields", &self.fields)?;
+        write_by(f, "preserve_keys", quoted(&self.preserve_keys))?;
         write_name(f, "result_prefix", &self.result_prefix, "")?;
         self.overwrite.write(f)
     }
