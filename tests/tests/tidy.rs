@@ -87,8 +87,9 @@ const LANGUAGE_NEUTRAL_FOLDERS: [&str; 2] = ["common/plan/src/query/", "vtstorag
 const LANGUAGES: &str = r"(?i)logsql|traceql|promql|jaeger|\btempo\b";
 
 /// Files that may allow unsafe code. Each gives the reason in its module comment.
-const UNSAFE_FILES: [&str; 4] = [
+const UNSAFE_FILES: [&str; 5] = [
     "common/allocator/src/lib.rs",
+    "common/base/src/cpu_check.rs",
     "common/base/src/exit.rs",
     "tests/tests/simulation/entropy.rs",
     "vtstorage/options-file/src/lib.rs",

@@ -4,6 +4,8 @@
 pub mod atomic_file;
 pub mod backoff;
 pub mod config;
+#[cfg(all(target_os = "linux", target_arch = "x86_64", target_feature = "avx2"))]
+mod cpu_check;
 pub mod dns;
 pub mod error_code;
 pub mod exit;
