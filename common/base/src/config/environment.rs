@@ -4,6 +4,7 @@
 use super::ConfigError;
 use super::definitions::FlagDefinitions;
 use super::other_binaries::is_known;
+use super::unsupported_flags::is_unsupported_variable;
 use crate::similar_names::closest_match;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -49,8 +50,8 @@ pub(super) fn read(
             .iter()
             .find(|definition| is_set_by_variable(&definition.name))
         else {
-            // With an empty prefix every variable matches, so one that is not a flag is not an error.
-            if prefix.is_empty() || is_service_link(&name) {
+            // With an empty prefix every variable matches, so only a known flag that vt lacks is an error.
+            if (prefix.is_empty() && !is_unsupported_variable(&name)) || is_service_link(&name) {
                 continue;
             }
             if is_known(prefix, &name) {
@@ -71,6 +72,27 @@ pub(super) fn read(
         }
     }
     Ok(found)
+}
+
+/// Fails if a variable without a prefix names a flag. VictoriaTraces reads those with `--envflag.enable` alone, and
+/// ignoring one could shorten the retention or remove a password.
+pub(super) fn reject_unprefixed(
+    definitions: &FlagDefinitions,
+    env: &[(OsString, OsString)],
+) -> Result<(), ConfigError> {
+    for (name, _) in env {
+        let name = name.to_string_lossy();
+        let is_flag = definitions
+            .iter()
+            .any(|definition| variable_name("", &definition.name) == name);
+        if is_flag || is_unsupported_variable(&name) {
+            return Err(ConfigError::UnprefixedVariable {
+                name: name.into_owned(),
+                prefix: DEFAULT_PREFIX,
+            });
+        }
+    }
+    Ok(())
 }
 
 fn unknown_variable_error(definitions: &FlagDefinitions, prefix: &str, name: &str) -> ConfigError {

@@ -21,6 +21,11 @@ pub enum ConfigError {
     /// An environment variable that has the prefix but matches no flag.
     #[error("unknown environment variable {name}{}", hint("", .name, .nearest))]
     UnknownVariable { name: String, nearest: Option<String> },
+    /// An environment variable that VictoriaTraces would read, because its default prefix is empty.
+    #[error(
+        "--envflag.enable does not read the environment variable {name}: rename it to {prefix}{name}, or add --envflag.prefix="
+    )]
+    UnprefixedVariable { name: String, prefix: &'static str },
     /// An argument that is not a flag.
     #[error("unexpected argument {0:?}: flags begin with one or two dashes")]
     NotAFlag(String),
@@ -54,7 +59,7 @@ fn hint(prefix: &str, name: &str, nearest: &Option<String>) -> String {
         return format!("; {advice}");
     }
     if SERVER_FLAGS.lines().any(|flag| flag == name) {
-        return "; only other components have it".to_owned();
+        return "; only other components have it, so remove it here".to_owned();
     }
     nearest
         .as_ref()

@@ -134,11 +134,14 @@ fn read_environment(
     cli_flags: &[(String, String)],
     env: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<EnvFlags, ConfigError> {
-    if last_value(cli_flags, "envflag.enable") == Some("false") {
-        return Ok(EnvFlags::default());
+    let env: Vec<_> = env.into_iter().collect();
+    let prefix = last_value(cli_flags, "envflag.prefix");
+    match last_value(cli_flags, "envflag.enable") {
+        Some("false") => return Ok(EnvFlags::default()),
+        Some(_) if prefix.is_none() => environment::reject_unprefixed(definitions, &env)?,
+        _ => {}
     }
-    let prefix = last_value(cli_flags, "envflag.prefix").unwrap_or(DEFAULT_PREFIX);
-    let found = environment::read(definitions, prefix, &env.into_iter().collect::<Vec<_>>())?;
+    let found = environment::read(definitions, prefix.unwrap_or(DEFAULT_PREFIX), &env)?;
     match found.flags.iter().find(|(name, _)| name.starts_with("envflag.")) {
         Some((name, env_setting)) => Err(ConfigError::BadValue {
             name: name.clone(),

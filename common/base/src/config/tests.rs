@@ -159,7 +159,7 @@ fn unknown_names_suggest_the_nearest() {
     assert_eq!(load_error(&["--qqq"], &[]), "unknown flag --qqq");
     assert_eq!(
         load_error(&["--storage.restoreNode=a"], &[]),
-        "unknown flag --storage.restoreNode; only other components have it"
+        "unknown flag --storage.restoreNode; only other components have it, so remove it here"
     );
     assert_eq!(
         load_error(&["-httpAuth.username=ann"], &[]),
@@ -374,6 +374,22 @@ fn variables_for_other_binaries_are_ignored() {
     assert_eq!(flags.ignored(), ["VT_addr", "VT_CLUSTER_PEERS"]);
     assert_eq!(flags.get("search.maxTraces").unwrap().value, "7");
     assert!(load_error(&[], &[("VT_adr", "s1:10491")]).contains("unknown environment variable VT_adr"));
+}
+
+#[test]
+fn variables_that_victoriatraces_reads_are_not_ignored() {
+    let retention = [("retentionPeriod", "30d")];
+    assert!(load_error(&["-envflag.enable"], &retention).contains("rename it to VT_retentionPeriod"));
+    assert_eq!(run(&[], &retention).0.retention_period, Period::from_days(7));
+    let user = [("httpAuth_username", "ann")];
+    assert!(load_error(&["-envflag.enable"], &user).contains("httpAuth_username"));
+    assert!(load_error(&["-envflag.prefix="], &user).ends_with("configure users with --auth.config"));
+    for flag in ["-envflag.enable", "-envflag.prefix="] {
+        run(
+            &[flag],
+            &[("HEALTHCHECK", "1"), ("FS_ROOT", "/"), ("app_healthcheck", "1")],
+        );
+    }
 }
 
 #[test]

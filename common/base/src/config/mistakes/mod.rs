@@ -173,7 +173,8 @@ fn has_variable(value: &str) -> bool {
             _ => false,
         }
     };
-    value.contains("{{") || value.match_indices('$').any(is_variable)
+    // VictoriaTraces expands `%{NAME}`.
+    value.contains("{{") || value.contains("%{") || value.match_indices('$').any(is_variable)
 }
 
 /// A flag without a value takes the next flag as its value, and one argument of a manifest may hold several flags.

@@ -63,6 +63,7 @@ fn no_spelling_is_guessed_and_no_secret_is_shown() {
         (&path_flag(), "$HOME/data", MistakeKind::Variable),
         (&path_flag(), "/data/$name", MistakeKind::Variable),
         (&path_flag(), "/data/vt${N}", MistakeKind::Variable),
+        (&path_flag(), "/data/%{POD}", MistakeKind::Variable),
         (&path_flag(), "/data/{{ .Name }}", MistakeKind::Variable),
         (&path_flag(), "\"$HOME/data\"", MistakeKind::Quotes),
         (&path_flag(), "~ann/data", MistakeKind::Tilde),
