@@ -35,6 +35,7 @@ mod stream_failure;
 mod tests;
 mod unread_body;
 pub mod victoriatraces;
+mod victoriatraces_routes;
 
 pub use admin_guard::guard_admin_requests;
 pub(crate) use admin_guard::require_admin_token;

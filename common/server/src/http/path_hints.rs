@@ -3,6 +3,7 @@
 
 use super::PathPrefix;
 use super::known_apis::{ApiKind, KnownApi, MAIN_LISTENER, RequestSummary, query_base_paths};
+use super::victoriatraces_routes;
 use axum::http::StatusCode;
 use common_base::rpc_status::BodyFormat;
 use parking_lot::RwLock;
@@ -37,7 +38,7 @@ pub(super) enum PathMatch {
 
 /// Advice for the sender of a rejected request.
 pub(super) struct PathHint {
-    /// `None` if only the path prefix is known to be wrong.
+    /// `None` if the request belongs to no known API.
     pub api: Option<&'static KnownApi>,
     pub text: String,
 }
@@ -105,6 +106,14 @@ impl PathHints {
             PathMatch::Known => request.api(),
             PathMatch::Unknown | PathMatch::OutsidePrefix => request.api_of_unknown_path(),
         };
+        if path == PathMatch::Unknown
+            && let Some(advice) = victoriatraces_routes::replacement(request.path())
+        {
+            return Some(PathHint {
+                api,
+                text: advice.to_owned(),
+            });
+        }
         let mut sentences = Vec::new();
         let mut listener = Some(self.listener);
         if let Some(api) = api {
@@ -254,6 +263,36 @@ mod tests {
             let hints = ListenerDirectory::new(component, PathPrefix::default()).hints_for(MAIN_LISTENER);
             let hint = hint(&hints, request, 404, Unknown);
             assert!(hint.contains(expected), "{component} {request}: {hint}");
+        }
+    }
+
+    #[test]
+    fn routes_of_victoriatraces_get_their_replacement_on_every_component() {
+        for component in [SINGLE_NODE, "vtstorage", "vtinsert", "vtselect"] {
+            let hints = ListenerDirectory::new(component, PathPrefix::default()).hints_for(MAIN_LISTENER);
+            for (request, expected) in [
+                ("POST /delete/run_task", "vtctl erase"),
+                ("GET /delete/active_tasks", "vtctl erase"),
+                ("POST /internal/delete/stop_task", "vtctl erase"),
+                ("POST /internal/partition/snapshot/delete_stale", "vtctl snapshot"),
+                ("POST /internal/partition/list", "vtctl usage"),
+                ("POST /internal/partition/detach", "vtctl export"),
+                ("POST /internal/force_merge", "each vtstorage"),
+                ("POST /internal/log_new_streams", "vtctl usage"),
+                ("POST /internal/insert", "OTLP"),
+                ("POST /insert/multitenant/native", "vtagent"),
+                ("POST /internal/select/query", "/select/logsql"),
+                ("GET /insert/ready", "/-/ready"),
+                ("GET /select/vmalert/api/v1/rules", "vmalert itself"),
+                ("GET /debug/pprof/heap", "/metrics"),
+            ] {
+                // Access control rejects an unknown path before the router sees it.
+                for status in [401, 403, 404] {
+                    let hint = hint(&hints, request, status, Unknown);
+                    assert!(hint.contains(expected), "{component} {request}: {hint}");
+                }
+            }
+            assert_eq!(hint(&hints, "POST /internal/force_merge", 403, Known), "");
         }
     }
 
