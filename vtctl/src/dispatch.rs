@@ -10,7 +10,7 @@ use super::snapshots::{self, SnapshotOperation};
 use super::tenant::{self, TenantRef};
 use super::{
     CliError, alert_preview, archive, backup, downsampling, erase, export, federation, import, login, prepare_stop,
-    requests, table, take_over, usage, verdict, verify,
+    requests, separate_clusters, table, take_over, usage, verdict, verify,
 };
 use common_model::ids::TenantId;
 use common_server::api::admin::AdminEffectResponse;
@@ -266,7 +266,11 @@ pub(crate) async fn run_command(
 /// Returns the status of the storage, together with that of the federation's members.
 async fn fetch_status(client: &NodeHttpClient, arguments: &CliArguments) -> Result<String, CliError> {
     let storage = match resolve_addrs(client, arguments, Some(NodeApi::Storage)).await {
-        Ok(addrs) => Ok(requests::get(client, &addrs, "/cluster/status").await?),
+        Ok(addrs) => {
+            let status = requests::get(client, &addrs, "/cluster/status").await?;
+            let other_nodes: Vec<&String> = arguments.addr.iter().filter(|addr| !addrs.contains(addr)).collect();
+            Ok(separate_clusters::add_warning(client, &other_nodes, status).await?)
+        }
         Err(error) => Err(error),
     };
     let members = federation::find_members(client, &arguments.addr).await;

@@ -27,6 +27,7 @@ mod prepare_stop;
 mod requests;
 mod restore_check;
 mod routing;
+mod separate_clusters;
 mod snapshots;
 mod suggestions;
 mod table;

@@ -4,7 +4,7 @@
 use super::fields::{format_value, label, rank};
 use common_plan::query::natural_order::compare_natural;
 use indexmap::{IndexMap, IndexSet};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// Consecutive records that differ only in this field are merged into one row with a range.
@@ -20,7 +20,7 @@ const ADDRESS_FIELD: &str = "addr";
 const MISSING_VALUE: &str = "-";
 
 /// A JSON value that preserves the order of object fields.
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(untagged)]
 pub(crate) enum OrderedJson {
     List(Vec<OrderedJson>),

@@ -5,6 +5,7 @@ use crate::backups::RestoreReport;
 use crate::lifecycle::{MetadataError, MetadataStore};
 use crate::transfer::{PeerLookup, ReplicaGcProgress};
 use common_cluster::{ClusterState, ExplicitFlags};
+use common_server::rpc::NodeCredentials;
 use std::sync::Arc;
 use vtstorage_engine::store::Engine;
 use vtstorage_raft::{ClusterNode, RebalanceConfig};
@@ -21,6 +22,7 @@ pub(crate) struct AdminApiState {
     pub(crate) progress: Arc<ProgressEstimator>,
     pub(crate) gc_progress: ReplicaGcProgress,
     pub(crate) restore: RestoreReport,
+    pub(crate) credentials: NodeCredentials,
 }
 
 impl AdminApiState {

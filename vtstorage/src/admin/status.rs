@@ -39,6 +39,7 @@ use common_server::api::cluster_status::{
     StaleMarkerInfo,
 };
 use common_server::http::count_requests;
+use common_server::rpc::SEVERAL_CLUSTERS_WARNING;
 use futures::future::join_all;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -206,6 +207,9 @@ async fn overview(State(api): State<AdminApiState>) -> AdminResult {
     let voter_warning = too_few_voters_warning(node).filter(|_| replication.is_some());
     summary.backlog.reasons.extend(voter_warning.map(str::to_owned));
     let mut warnings = cluster_warnings(state);
+    if api.credentials.has_caller_with_several_clusters() {
+        warnings.push(SEVERAL_CLUSTERS_WARNING.to_owned());
+    }
     let reports = node.heartbeat_reports();
     warnings.extend(stall_warnings(state, &reports));
     warnings.extend(rewrite_warnings(state, &reports));

@@ -165,12 +165,12 @@ async fn run(
         // Plans contain trace ids and attribute values. No other HTTP route of a storage node shows any.
         queries = server.require_admin_token(queries);
     }
-    let grpc = routes(service, grpc::routes(node.cluster.peer()), credentials).await;
+    let grpc = routes(service, grpc::routes(node.cluster.peer()), credentials.clone()).await;
     let routes = internal_router(engine.clone(), Some(node.transfers.unrepairable()))
         .merge(in_sync_router(node.cluster.clone()))
         .merge(snapshot_router(node.snapshots.clone()))
         .merge(backups.router())
-        .merge(status_router(node.admin_api_state(restore)))
+        .merge(status_router(node.admin_api_state(restore, credentials)))
         .merge(node.services.router())
         .merge(queries)
         .merge(grpc);
@@ -427,7 +427,7 @@ impl NodeComponents {
         })
     }
 
-    fn admin_api_state(&self, restore: RestoreReport) -> AdminApiState {
+    fn admin_api_state(&self, restore: RestoreReport, credentials: NodeCredentials) -> AdminApiState {
         AdminApiState {
             cluster: self.cluster.clone(),
             metadata: self.metadata.clone(),
@@ -438,6 +438,7 @@ impl NodeComponents {
             progress: self.progress.clone(),
             gc_progress: self.transfers.gc_progress(),
             restore,
+            credentials,
         }
     }
 

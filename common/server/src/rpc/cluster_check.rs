@@ -18,6 +18,12 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Delay between repeated warnings about the same problem.
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
+/// The warning in the status of a cluster.
+pub const SEVERAL_CLUSTERS_WARNING: &str = "the storage nodes in --storageNode of an insert or select node form several clusters, and it uses only one. Its log \
+     lists them. Remove the wrong addresses, or start the surplus nodes with empty directories and the same --cluster.peers";
+/// The gauge from which `vtctl status` learns the same.
+pub const UNUSED_CLUSTERS_METRIC: &str = "vt_unused_clusters";
+
 /// Groups the given addresses by the cluster of their node. Nodes that do not respond or have no cluster yet are
 /// omitted.
 pub async fn group_by_cluster(addresses: &[String], credentials: &NodeCredentials) -> BTreeMap<ClusterId, Vec<String>> {
@@ -39,7 +45,17 @@ pub async fn group_by_cluster(addresses: &[String], credentials: &NodeCredential
     clusters
 }
 
-/// Warns, and sets `has_several`, as long as the nodes belong to several clusters. Returns once all of them report the
+/// Replaces each name that resolves to several addresses with these, because a call to the name reaches only one.
+async fn expand_names(addresses: &[String], credentials: &NodeCredentials) -> Vec<String> {
+    let lookups = join_all(addresses.iter().map(|addr| credentials.resolve(addr))).await;
+    let expanded = addresses.iter().zip(lookups).flat_map(|(addr, found)| match found {
+        Ok(found) if found.len() > 1 => found,
+        _ => vec![addr.clone()],
+    });
+    expanded.collect()
+}
+
+/// Warns, tells the nodes, and sets `has_several`, as long as the nodes belong to several clusters. Returns once all of them report the
 /// same cluster.
 pub(super) async fn warn_until_single_cluster(
     addresses: &[String],
@@ -52,7 +68,8 @@ pub(super) async fn warn_until_single_cluster(
     );
     let mut warned_at: Option<Instant> = None;
     loop {
-        let clusters = group_by_cluster(addresses, credentials).await;
+        let addresses = expand_names(addresses, credentials).await;
+        let clusters = group_by_cluster(&addresses, credentials).await;
         let unused = clusters.len().saturating_sub(1);
         has_several.store(unused > 0, Ordering::Relaxed);
         metrics::gauge!("vt_unused_clusters").set(unused as f64);
@@ -68,6 +85,10 @@ pub(super) async fn warn_until_single_cluster(
                 "the addresses in --storageNode belong to several clusters, and only one is used; to form one cluster, \
                  start all storage nodes with the same --cluster.peers"
             );
+        }
+        if unused > 0 {
+            // The nodes do not know each other, so only their callers can tell them.
+            group_by_cluster(&addresses, &credentials.reporting_several_clusters()).await;
         }
         sleep(RETRY_INTERVAL).await;
     }

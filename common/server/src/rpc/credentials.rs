@@ -13,7 +13,9 @@ use ring::hmac;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 use subtle::ConstantTimeEq as _;
+use tokio::time::Instant;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
@@ -25,6 +27,10 @@ pub const PROTOCOL_VERSION: u32 = 1;
 pub(super) const PROTOCOL_HEADER: &str = "vt-protocol";
 pub(super) const CLUSTER_HEADER: &str = "vt-cluster";
 const MEMBER_HEADER: &str = "vt-member";
+const SEVERAL_CLUSTERS_HEADER: &str = "vt-several-clusters";
+
+/// How long a caller's report of several clusters counts. It repeats the report every few seconds.
+const REPORT_LIFETIME: Duration = Duration::from_secs(30);
 
 /// The metadata that a call must include in addition to the secret. A cluster id that is included must always match.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -51,6 +57,10 @@ pub struct NodeCredentials {
     tls: Option<ClientTls>,
     /// True if callers must present a client certificate.
     requires_certificates: bool,
+    /// True if outgoing calls report that this node is configured with storage nodes of several clusters.
+    reports_several_clusters: bool,
+    /// When an authenticated caller last reported that.
+    several_clusters_reported_at: Arc<RwLock<Option<Instant>>>,
 }
 
 impl NodeCredentials {
@@ -96,6 +106,28 @@ impl NodeCredentials {
             members_key: Arc::default(),
             ..self.clone()
         }
+    }
+
+    /// Returns a copy whose calls report that this node is configured with storage nodes of several clusters.
+    pub(super) fn reporting_several_clusters(&self) -> Self {
+        Self {
+            reports_several_clusters: true,
+            ..self.clone()
+        }
+    }
+
+    /// Records such a report of an admitted call. Only an authenticated caller is believed, because the warning advises
+    /// the operator to empty nodes.
+    pub(super) fn record_report(&self, headers: &HeaderMap) {
+        if headers.contains_key(SEVERAL_CLUSTERS_HEADER) && self.check_authenticated(headers).is_ok() {
+            *self.several_clusters_reported_at.write() = Some(Instant::now());
+        }
+    }
+
+    /// True if a caller is configured with this node and with nodes of another cluster.
+    pub fn has_caller_with_several_clusters(&self) -> bool {
+        let reported_at = *self.several_clusters_reported_at.read();
+        reported_at.is_some_and(|time| time.elapsed() < REPORT_LIFETIME)
     }
 
     /// Returns the secrets that all nodes of the cluster share, for deriving other keys. If no secret is configured,
@@ -298,6 +330,9 @@ impl NodeCredentials {
         }
         if let Some(value) = self.cluster().and_then(|cluster| cluster.to_string().parse().ok()) {
             metadata.insert(CLUSTER_HEADER, value);
+        }
+        if self.reports_several_clusters {
+            metadata.insert(SEVERAL_CLUSTERS_HEADER, MetadataValue::from_static("true"));
         }
     }
 }

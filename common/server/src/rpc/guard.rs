@@ -78,6 +78,9 @@ async fn authenticate(State(credentials): State<NodeCredentials>, mut request: R
                 Ok(())
             }
         });
+    if admitted.is_ok() {
+        credentials.record_report(request.headers());
+    }
     if request.uri().path() == WRITE_STREAM_PATH {
         let headers = request.headers().clone();
         request.extensions_mut().insert(CallerCheck { credentials, headers });

@@ -37,7 +37,7 @@ pub mod write_frames;
 pub mod write_stream;
 
 pub use channel::{IdleKeepalive, connect_lazily};
-pub use cluster_check::group_by_cluster;
+pub use cluster_check::{SEVERAL_CLUSTERS_WARNING, UNUSED_CLUSTERS_METRIC, group_by_cluster};
 pub use config::{NodeAddressError, SecretConfig, SecretError, StorageNodesConfig, node_address};
 pub use credentials::{CredentialsInterceptor, NodeCredentials, PROTOCOL_VERSION};
 pub use guard::{CallerCheck, with_auth};

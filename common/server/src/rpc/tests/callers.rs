@@ -13,6 +13,22 @@ fn secret(text: &str) -> NodeCredentials {
     NodeCredentials::new(SharedSecret::new(text.as_bytes()))
 }
 
+#[tokio::test(start_paused = true)]
+async fn only_recent_reports_of_authenticated_callers_count() {
+    let anonymous = headers(&NodeCredentials::default().reporting_several_clusters());
+    for node in [NodeCredentials::default(), secret("sesame").with_optional_secret(true)] {
+        node.record_report(&anonymous);
+        assert!(!node.has_caller_with_several_clusters());
+    }
+    let node = secret("sesame");
+    node.record_report(&headers(&secret("sesame")));
+    assert!(!node.has_caller_with_several_clusters());
+    node.record_report(&headers(&secret("sesame").reporting_several_clusters()));
+    assert!(node.has_caller_with_several_clusters());
+    tokio::time::advance(std::time::Duration::from_secs(31)).await;
+    assert!(!node.has_caller_with_several_clusters());
+}
+
 #[test]
 fn callers_without_the_secret_are_rejected() {
     let node = secret("open sesame");
