@@ -26,6 +26,8 @@ pub mod value;
 pub use common_plan::query::chars::is_word_char;
 pub use common_plan::query::regexp;
 pub use error::LogsqlParseError;
-pub use parse::{ParseContext, parse_filter, parse_query, parse_user_filter, parse_user_query};
+pub use parse::{
+    ParseContext, TypoSeverity, parse_filter, parse_query, parse_tolerantly, parse_user_filter, parse_user_query,
+};
 pub use quote::quote_if_needed;
 pub use rewrite::corrected_query;

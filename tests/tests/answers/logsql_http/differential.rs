@@ -12,7 +12,7 @@ use tests::contract_suite::{Random, SpanGenerator, encode, with_weights};
 use vtselect_logsql::exec::filters::RowFilter;
 use vtselect_logsql::exec::{ExecContext, LogsqlPipeline, RowBlock, RowDemand};
 use vtselect_logsql::fields::{StreamNameCache, span_rows};
-use vtselect_logsql::{ParseContext, parse_query};
+use vtselect_logsql::{ParseContext, TypoSeverity, parse_query};
 
 const ACCOUNT: u32 = 5;
 const REQUESTS_PER_ROUND: u64 = 6;
@@ -112,10 +112,15 @@ fn simplify(attributes: &mut [Attribute]) {
 }
 
 /// Runs the filter and the pipes over all rows. Returns `None` if the query compares a field with a value that it
-/// cannot have.
+/// cannot have, and so matches nothing.
 fn evaluate_naively(query: &str, rows: &RowBlock) -> Option<Vec<ResponseRow>> {
     let mut query = parse_query(query, &ParseContext::at(0)).unwrap_or_else(|e| panic!("{e}"));
-    query.adapt_to_spans().ok()?;
+    if query
+        .adapt_to_spans()
+        .is_err_and(|error| error.severity() > TypoSeverity::CanMatch)
+    {
+        return None;
+    }
     let filter = RowFilter::new(&query.filter).expect("a filter without subqueries");
     let mut rows = rows.clone();
     let keep = filter.matches(&rows);
@@ -225,7 +230,7 @@ const FIELD_FILTERS: [&str; 34] = [
 /// Placeholder for the id of an existing stream.
 const SOME_STREAM: &str = "SOME_STREAM";
 
-const SPECIAL_FILTERS: [&str; 13] = [
+const SPECIAL_FILTERS: [&str; 16] = [
     "_stream_id:SOME_STREAM",
     "_stream_id:in(SOME_STREAM, 000000050000000085bd045b70eacc9a841cbf11d4c0e84a)",
     "{name=\"work\"}",
@@ -233,6 +238,9 @@ const SPECIAL_FILTERS: [&str; 13] = [
     "{resource_attr:service.name!=\"shop\",name!~\"GET.*\"}",
     "{name=\"x\" or resource_attr:service.name=\"web\"}",
     "{other=\"\"}",
+    "{resource_attr:a!=\"x\",status_code=\"0\" or name=\"x\"}",
+    "status_code:=unset",
+    "*:=0",
     "_msg:=\"-\"",
     "_time:day_range[06:00, 18:00]",
     "_time:week_range[Mon, Fri]",

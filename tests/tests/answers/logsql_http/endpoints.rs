@@ -20,7 +20,7 @@ pub fn query_prints_whole_spans(target: &LogsqlTarget) {
         r#""event:event_attr:exception.type:0":"Oops","event:event_name:0":"exception","#,
         r#""event:event_time_unix_nano:0":"1795132802000000000","kind":"2","name":"query","#,
         r#""resource_attr:service.name":"kraken-api","scope_name":"lib","span_id":"0000000000000002","#,
-        r#""start_time_unix_nano":"1795132802000000000","trace_id":"aaaaaaaaaaaaaaaabbbbbbbbbbbbbbbb"}"#
+        r#""start_time_unix_nano":"1795132802000000000","status_code":"0","trace_id":"aaaaaaaaaaaaaaaabbbbbbbbbbbbbbbb"}"#
     );
     let line = reply.lines().concat();
     let id = reply.json()["_stream_id"].as_str().expect("an id").to_owned();
@@ -56,7 +56,7 @@ pub fn query_prints_the_requested_fields(target: &LogsqlTarget) {
         ),
         ("_msg:=- | count() n", vec![r#"{"n":"4"}"#]),
         ("name:kraken | count() n", vec![r#"{"n":"0"}"#]),
-        (r#"status_code:"" | count() n"#, vec![r#"{"n":"4"}"#]),
+        (r#"status_code:"" | count() n"#, vec![r#"{"n":"0"}"#]),
         (
             r#"{name!="idle"} _time:day_range[00:00, 00:01] | count() n"#,
             vec![r#"{"n":"3"}"#],
@@ -224,6 +224,7 @@ pub fn names_and_values_of_fields(target: &LogsqlTarget) {
         "scope_name",
         "span_id",
         "start_time_unix_nano",
+        "status_code",
         "trace_id",
     ];
     assert_eq!(names, expected.map(|name| format!("{name}=1")));

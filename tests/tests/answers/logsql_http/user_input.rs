@@ -100,14 +100,79 @@ pub fn empty_extra_filter_is_ignored(target: &LogsqlTarget) {
     assert_eq!(target.get("query", &spaced).lines(), [r#"{"n":"1"}"#]);
 }
 
-pub fn statistics_skip_rows_without_a_value(target: &LogsqlTarget) {
+fn assert_counts(target: &LogsqlTarget, filters: &[(&str, u32)]) {
+    for (filter, count) in filters {
+        let expected = format!(r#"{{"n":"{count}"}}"#);
+        // The first is evaluated by storage, and the second on rows.
+        for query in [
+            format!("{filter} | count() n"),
+            format!("* | limit 9 | filter {filter} | count() n"),
+        ] {
+            assert_eq!(target.lines(&query), [expected.as_str()], "{query}");
+        }
+    }
+}
+
+pub fn an_unset_status_is_zero(target: &LogsqlTarget) {
+    assert_counts(
+        target,
+        &[
+            ("status_code:<2", 4),
+            ("status_code:*", 4),
+            ("status_code:=unset", 4),
+            ("status_code:!=0", 0),
+            (r#"status_code:in("", 2)"#, 0),
+            ("status*:=0", 4),
+            (r#"{status_code="0",scope_name!="other"}"#, 4),
+            (r#"{span_attr:http.status_code=~"5.."}"#, 1),
+        ],
+    );
+    for (query, row) in [
+        ("* | stats by (status_code) count() n", r#"{"status_code":"0","n":"4"}"#),
+        ("* | uniq by (status_code)", r#"{"status_code":"0"}"#),
+        ("name:idle | fields status_code", r#"{"status_code":"0"}"#),
+        (
+            "* | stats max(status_code) a, count(status_code) b, min(kind) c",
+            r#"{"a":"0","b":"4","c":"2"}"#,
+        ),
+    ] {
+        assert_eq!(target.lines(query), [row], "{query}");
+    }
+}
+
+pub fn lists_and_ranges_can_cover_everything(target: &LogsqlTarget) {
+    assert_counts(
+        target,
+        &[
+            ("name:in(idle, *)", 4),
+            ("name:contains_any(*, idle)", 4),
+            (r#"name:in(idle, "*")"#, 1),
+            ("{name in (idle, *)}", 4),
+            ("_stream_id:in(000000050000000085bd045b70eacc9a841cbf11d4c0e84a, *)", 4),
+            ("_time:day_range[00:00, 00:00)", 4),
+            ("_time:week_range[Sun, Sun)", 4),
+        ],
+    );
+}
+
+pub fn mistyped_queries_that_can_match_are_answered(target: &LogsqlTarget) {
+    assert_counts(
+        target,
+        &[("!timeout", 4), ("name:idle or service:=x", 1), ("status_code:<500", 4)],
+    );
+    let rule = target.get("stats_query", &[("query", "tags.path:x | stats count() n")]);
+    assert_eq!(rule.json()["data"]["result"][0]["value"][1], "0", "{}", rule.body);
+    assert_eq!(target.get("query", &[("query", "tags.path:x")]).status, 400);
+    assert_eq!(target.get("traces", &[("query", "!service:=x")]).status, 400);
+}
+
+pub fn a_missing_value_is_the_smallest(target: &LogsqlTarget) {
     let code = r#""span_attr:http.status_code""#;
     let query =
-        format!("* | stats min({code}) a, max({code}) b, median({code}) c, quantile(0, {code}) d, avg({code}) e");
-    assert_eq!(
-        target.lines(&query),
-        [r#"{"a":"200","b":"500","c":"500","d":"200","e":"350"}"#]
-    );
+        format!("* | stats min({code}) a, max({code}) b, median({code}) c, min({code}) if ({code}:*) d, avg({code}) e");
+    let row = target.get("query", &[("query", &query)]).json();
+    let values = ["a", "b", "c", "d", "e"].map(|name| row[name].as_str().unwrap_or_default());
+    assert_eq!(values, ["", "500", "200", "200", "350"]);
     let exact = "name:idle | math end_time_unix_nano - start_time_unix_nano as d | fields d";
     assert_eq!(target.lines(exact), [r#"{"d":"1000000"}"#]);
 }

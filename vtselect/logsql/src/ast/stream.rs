@@ -34,6 +34,11 @@ pub enum StreamMatch {
 }
 
 impl StreamSelector {
+    /// Returns the label of each condition.
+    pub fn labels(&self) -> impl Iterator<Item = &str> {
+        self.any_of.iter().flatten().map(|test| test.label.as_str())
+    }
+
     /// True if the selector matches a stream. `label` returns the value of a label, or "" if it is missing.
     pub fn matches<'v>(&self, label: impl Fn(&str) -> &'v str) -> bool {
         self.any_of

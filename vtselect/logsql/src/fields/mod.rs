@@ -23,6 +23,7 @@ mod names;
 mod prefix;
 mod span_lines;
 pub mod span_rows;
+mod status;
 mod stream;
 mod suggest;
 #[cfg(test)]
@@ -36,6 +37,7 @@ pub use names::{column_name, column_rank};
 pub use prefix::{is_searched, is_span_field_prefix, stored_fields};
 pub use span_lines::SpanLineWriter;
 pub use span_rows::span_rows;
+pub use status::{STATUS_CODE, is_status, matches_unset_status, show_unset_status, unset_status_filter};
 pub(crate) use stream::stream_text;
 pub use stream::{StreamLabels, StreamNameCache};
 pub use suggest::{guess_attribute_field, suggest_field};
@@ -43,7 +45,7 @@ pub use typed::{
     SPAN_STATUS_HINT, expected_value_hint, is_http_status_mixup, is_numeric, stored_values_by_name, to_stored_prefix,
     to_stored_value,
 };
-pub use values::{column_strings, format_time_field};
+pub use values::{column_strings, format_time_field, value_text};
 
 /// The start time of a span, formatted as RFC 3339.
 pub const TIME: &str = "_time";

@@ -152,7 +152,7 @@ impl SpanLineWriter {
         push_string(cells, own::STATUS_MESSAGE, &span.status_message);
         push_number(cells, own::FLAGS, span.flags.into());
         push_signed(cells, own::KIND, span.kind.0);
-        push_signed(cells, own::STATUS_CODE, span.status_code.0);
+        cells.push((own::STATUS_CODE, LineCell::Signed(span.status_code.0.into())));
         push_number(cells, own::START, span.start.0);
         push_number(cells, own::END, span.end.0);
         cells.push((own::DURATION, LineCell::Number(span.duration_nanos())));

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::flatten::flatten;
 use super::name_table::AttrLocation;
 use super::names::column_rank;
-use super::{MESSAGE, NO_MESSAGE, STREAM, STREAM_ID, StreamNameCache, TIME};
+use super::{MESSAGE, NO_MESSAGE, STATUS_CODE, STREAM, STREAM_ID, StreamNameCache, TIME};
 use crate::exec::rows::RowColumn;
 use crate::exec::{ArcStr, RowBlock};
 use crate::value::format_rfc3339;
@@ -83,7 +83,7 @@ impl SpanRowsBuilder {
         self.set_string("status_message", &span.status_message);
         self.set_number("flags", span.flags);
         self.set_number("kind", span.kind.0);
-        self.set_number("status_code", span.status_code.0);
+        self.set_intrinsic(STATUS_CODE, span.status_code.0.to_string().into());
         self.set_number("start_time_unix_nano", span.start.0);
         self.set_number("end_time_unix_nano", span.end.0);
         self.set_intrinsic("duration", span.duration_nanos().to_string().into());

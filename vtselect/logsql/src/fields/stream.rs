@@ -1,11 +1,12 @@
 //! Log streams. A stream consists of the spans with the same service and span name.
 
 use common_model::ids::TenantId;
-use common_plan::query::{Column, SpanField};
+use common_plan::query::Column;
 use hashbrown::HashMap;
 use prost::encoding::encode_varint;
 use xxhash_rust::xxh64::{Xxh64, xxh64};
 
+use super::LogsqlField;
 use crate::ast::LogStreamId;
 use crate::exec::ArcStr;
 use crate::quote::AlwaysQuoted;
@@ -24,13 +25,15 @@ pub struct StreamLabels<'a> {
 }
 
 impl StreamLabels<'_> {
-    /// Returns the column of a label, or `None` if `label` is not a stream label.
+    /// Returns the column that a stream selector tests for `label`. In VictoriaTraces, senders can make any field a
+    /// label, so a selector accepts every field that is a column.
     pub fn label_column(label: &str) -> Option<Column> {
-        match label {
-            NAME => Some(Column::Field(SpanField::Name)),
-            SERVICE => Some(Column::service()),
-            _ => None,
-        }
+        LogsqlField::resolve(label).column().cloned()
+    }
+
+    /// True if a stream selector tests `label` as a field of the row, because `_stream` does not contain it.
+    pub fn is_further_label(label: &str) -> bool {
+        !Self::names().contains(&label) && Self::label_column(label).is_some()
     }
 
     /// Returns the names of all labels, sorted.

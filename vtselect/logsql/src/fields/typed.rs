@@ -5,10 +5,10 @@ use common_model::pasted::{PastedId, PastedIdError};
 use common_plan::query::derived::{DerivedField, Outcome};
 use common_plan::query::{Column, EventField, LinkField, SpanField};
 
-use super::LogsqlField;
+use super::{LogsqlField, STATUS_CODE};
 use crate::value::{format_float, parse_int, parse_number, parse_quantity, parse_rfc3339};
 
-const STATUSES: [(&str, &str); 3] = [("unset", ""), ("ok", "1"), ("error", "2")];
+const STATUSES: [(&str, &str); 3] = [("unset", "0"), ("ok", "1"), ("error", "2")];
 const KINDS: [(&str, &str); 6] = [
     ("unspecified", ""),
     ("internal", "1"),
@@ -87,8 +87,8 @@ pub fn is_numeric(field: &str) -> bool {
 pub fn to_stored_value(field: &str, input: &str) -> Option<String> {
     let stored = match FieldValueKind::for_field(field)? {
         FieldValueKind::Id(to_stored) => to_stored(input).ok()?,
-        // Spans omit the field when its value is 0.
-        FieldValueKind::Number | FieldValueKind::Enum { .. } if input == "0" => String::new(),
+        // Rows omit the field when its value is 0.
+        FieldValueKind::Number | FieldValueKind::Enum { .. } if input == "0" && field != STATUS_CODE => String::new(),
         FieldValueKind::Number => return None,
         _ if input.is_empty() || parse_int(input).is_some() => return None,
         FieldValueKind::Nanoseconds => {
@@ -139,7 +139,7 @@ pub const SPAN_STATUS_HINT: &str =
 
 /// True if `field` is the span status and `number` looks like an HTTP status code.
 pub fn is_http_status_mixup(field: &str, number: f64) -> bool {
-    field == "status_code" && (100.0..600.0).contains(&number)
+    field == STATUS_CODE && (100.0..600.0).contains(&number)
 }
 
 /// For an enum field, returns the stored values whose names satisfy `test`.

@@ -3,13 +3,14 @@
 use common_model::value::AttrValue;
 use common_plan::query::{Column, ColumnRows, EMPTY_TEXT, RowValues, displays_zero_values, field_text};
 
+use super::status::show_unset_status;
 use crate::exec::ArcStr;
 use crate::value::format_rfc3339;
 
 /// Returns the column at `index` as one string per row. Missing values are empty.
 pub fn column_strings(column: &Column, rows: &ColumnRows, index: usize) -> Vec<ArcStr> {
     let empty = ArcStr::default();
-    match rows.columns.get(index) {
+    let mut strings = match rows.columns.get(index) {
         None => vec![empty; rows.len],
         Some(RowValues::Dict { values, codes }) => {
             let empty_placeholder: ArcStr = if displays_zero_values(column) {
@@ -36,15 +37,24 @@ pub fn column_strings(column: &Column, rows: &ColumnRows, index: usize) -> Vec<A
         Some(RowValues::Values(values)) => {
             let text = |value: &Option<AttrValue>| match value {
                 None => empty.clone(),
-                Some(value) => value_text(column, value),
+                Some(value) => stored_text(column, value),
             };
             values.iter().map(text).collect()
         }
-    }
+    };
+    show_unset_status(column, &mut strings);
+    strings
+}
+
+/// Returns a value of `column` as a row shows it.
+pub fn value_text(column: &Column, value: &AttrValue) -> ArcStr {
+    let mut text = stored_text(column, value);
+    show_unset_status(column, std::slice::from_mut(&mut text));
+    text
 }
 
 /// Converts a value to a string. A string that needs no conversion is shared, not copied.
-pub(super) fn value_text(column: &Column, value: &AttrValue) -> ArcStr {
+fn stored_text(column: &Column, value: &AttrValue) -> ArcStr {
     match value {
         AttrValue::Str(text) if !text.is_empty() => text.clone(),
         value => field_text(column, value).into(),

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::lexer::{LogsqlToken, LogsqlTokenKind, is_typographic_quote, tokenize};
 use super::row_kind::RowKind;
-use super::typo::TypoDiagnostic;
+use super::typo::{TypoDiagnostic, TypoSeverity};
 use super::{ParseContext, Result, operators};
 use crate::LogsqlParseError;
 use crate::ast::LogsqlQueryOptions;
@@ -90,9 +90,28 @@ impl<'q> LogsqlCursor<'q> {
         self.typos.push((mark.0, typo.into()));
     }
 
-    /// Returns the earliest typo and its position.
-    pub(super) fn first_typo(&self) -> Option<(CursorMark, &TypoDiagnostic)> {
-        let (position, typo) = self.typos.iter().min_by_key(|(position, _)| *position)?;
+    /// Returns the number of typos so far, which is the index of the next one.
+    pub(super) fn typo_count(&self) -> usize {
+        self.typos.len()
+    }
+
+    /// True if one of the typos from index `first` on leaves its part of the query without rows.
+    pub(super) fn has_severe_typo_from(&self, first: usize) -> bool {
+        let mut typos = self.typos.iter().skip(first);
+        typos.any(|(_, typo)| typo.severity > TypoSeverity::CanMatch)
+    }
+
+    /// Records that the query can return rows despite the typos from index `first` on.
+    pub(super) fn downgrade_typos_from(&mut self, first: usize) {
+        for (_, typo) in self.typos.iter_mut().skip(first) {
+            typo.severity = TypoSeverity::CanMatch;
+        }
+    }
+
+    /// Returns the earliest typo of at least this severity, and its position.
+    pub(super) fn first_typo(&self, severity: TypoSeverity) -> Option<(CursorMark, &TypoDiagnostic)> {
+        let typos = self.typos.iter().filter(|(_, typo)| typo.severity >= severity);
+        let (position, typo) = typos.min_by_key(|(position, _)| *position)?;
         Some((CursorMark(*position), typo))
     }
 

@@ -35,19 +35,28 @@ pub(super) fn condition(c: &mut LogsqlCursor<'_>) -> Result<Option<LogsqlFilter>
     if c.eat(")") {
         return Ok(Some(LogsqlFilter::Any));
     }
+    let first_typo = c.typo_count();
     let condition = c.nested(filter)?;
+    c.downgrade_typos_from(first_typo);
     c.expect(")")?;
     Ok(Some(condition))
 }
 
 /// Parses conjunctions joined by `or`.
 fn disjunction(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<LogsqlFilter> {
+    let first_typo = c.typo_count();
     let mut filters = vec![conjunction(c, field)?];
+    let mut can_match = !c.has_severe_typo_from(first_typo);
     while !c.at_part_end() {
         if c.eat("or") && c.at_end() {
             return Err(c.expected("a filter after 'or'"));
         }
+        let next_typo = c.typo_count();
         filters.push(conjunction(c, field)?);
+        can_match |= !c.has_severe_typo_from(next_typo);
+    }
+    if can_match {
+        c.downgrade_typos_from(first_typo);
     }
     Ok(LogsqlFilter::or(filters))
 }
@@ -140,7 +149,10 @@ pub(super) fn negation(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<
     if c.at_end() {
         return Err(c.expected("a filter after the negation"));
     }
-    c.nested(|c| term(c, field)).map(LogsqlFilter::negate)
+    let first_typo = c.typo_count();
+    let filter = c.nested(|c| term(c, field))?;
+    c.downgrade_typos_from(first_typo);
+    Ok(filter.negate())
 }
 
 /// Parses a word or phrase, which is a field name, a prefix filter or a phrase filter.
@@ -209,7 +221,7 @@ fn after_field(c: &mut LogsqlCursor<'_>, field: &str) -> Result<LogsqlFilter> {
     let filter = field_filter(c, field)?;
     // A filter that accepts any value matches every span, so the field name does not matter.
     if let Some(typo) = typo.filter(|_| !filter.is_star()) {
-        c.record_typo(mark, typo);
+        c.record_typo(mark, typo.with_severity(typos::unknown_field_severity(&filter)));
     }
     Ok(filter)
 }

@@ -26,6 +26,7 @@ mod unknown_fields;
 use super::LogsqlParseError;
 use super::ast::{LogsqlFilter, LogsqlQuery, Pipe, StatsFunc, simplify};
 use cursor::LogsqlCursor;
+pub use typo::TypoSeverity;
 
 /// True for reserved words that name a pipe or a stats function in any position. They must be quoted to be used as
 /// anything else.
@@ -61,16 +62,30 @@ pub fn parse_query(text: &str, context: &ParseContext) -> Result<LogsqlQuery> {
 /// Like [`parse_query`], for a query over spans that a user has typed. Constructs that are valid but can match nothing
 /// in spans, such as `name = x`, are rejected with a suggested correction.
 pub fn parse_user_query(text: &str, context: &ParseContext) -> Result<LogsqlQuery> {
+    parse_tolerantly(text, context, TypoSeverity::CanMatch).map(|(query, _)| query)
+}
+
+/// Like [`parse_user_query`], but accepts typos that are milder than `rejected`. Also returns the message about the
+/// first of these.
+pub fn parse_tolerantly(
+    text: &str,
+    context: &ParseContext,
+    rejected: TypoSeverity,
+) -> Result<(LogsqlQuery, Option<String>)> {
     let checked = |c: &mut LogsqlCursor<'_>| {
         let query = query::query(c)?;
-        match c.first_typo() {
+        match c.first_typo(rejected) {
             Some((mark, typo)) if c.at_end() => Err(c.error_at(mark, typo.reason.as_str())),
-            _ => Ok(query),
+            _ => Ok((
+                query,
+                c.first_typo(TypoSeverity::CanMatch)
+                    .map(|(_, typo)| typo.reason.clone()),
+            )),
         }
     };
-    let mut query = parse_to_end(text, context, checked)?;
+    let (mut query, warning) = parse_to_end(text, context, checked)?;
     simplify(&mut query);
-    Ok(query)
+    Ok((query, warning))
 }
 
 /// Corrects the typos in a query that [`parse_user_query`] rejects, and returns the corrected text and its AST. Returns

@@ -19,6 +19,7 @@ pub(super) fn selector(c: &mut LogsqlCursor<'_>) -> Result<StreamSelector> {
         return Err(c.expected("a stream selector, '{...}'"));
     }
     c.advance();
+    let first_typo = c.typo_count();
     let mut any_of = vec![label_matchers(c)?];
     while c.eat("or") {
         if c.is("}") {
@@ -27,6 +28,9 @@ pub(super) fn selector(c: &mut LogsqlCursor<'_>) -> Result<StreamSelector> {
         any_of.push(label_matchers(c)?);
     }
     c.expect("}")?;
+    if any_of.len() > 1 {
+        c.downgrade_typos_from(first_typo);
+    }
     Ok(StreamSelector { any_of })
 }
 
@@ -76,7 +80,7 @@ fn label_matcher(c: &mut LogsqlCursor<'_>) -> Result<StreamTest> {
     Ok(test)
 }
 
-/// Parses the values of `in (...)` into a regular expression. `(*)` matches any value.
+/// Parses the values of `in (...)` into a regular expression. A list with `*` matches any value.
 fn value_list_as_regexp(c: &mut LogsqlCursor<'_>) -> Result<String> {
     let values = in_parens(c, |c| {
         if c.eat("*") {
@@ -85,18 +89,15 @@ fn value_list_as_regexp(c: &mut LogsqlCursor<'_>) -> Result<String> {
             c.compound("a value", ARGUMENT_END).map(Some)
         }
     })?;
-    if matches!(values.as_slice(), [None]) {
+    if values.contains(&None) {
         return Ok(".*".to_owned());
     }
-    let escaped: Vec<String> = values
-        .iter()
-        .map(|value| regexp::escape(value.as_deref().unwrap_or("*")))
-        .collect();
+    let escaped: Vec<String> = values.iter().flatten().map(|value| regexp::escape(value)).collect();
     Ok(escaped.join("|"))
 }
 
 /// Parses the filter after `_stream_id:`, which is an id, or `in(...)` with ids or a subquery that produces them.
-/// `in(*)` matches every stream.
+/// A list with `*` matches every stream.
 pub(super) fn stream_id_filter(c: &mut LogsqlCursor<'_>) -> Result<super::LogsqlFilter> {
     let to_filter = |to_filter| super::LogsqlFilter::StreamId(to_filter);
     if !c.is("in") {
@@ -104,8 +105,11 @@ pub(super) fn stream_id_filter(c: &mut LogsqlCursor<'_>) -> Result<super::Logsql
     }
     c.advance();
     let mark = c.mark();
-    let list_error = match in_parens(c, id) {
-        Ok(list) => return Ok(to_filter(StreamIdFilter::List(list))),
+    let list_error = match in_parens(c, |c| if c.eat("*") { Ok(None) } else { id(c).map(Some) }) {
+        Ok(list) => {
+            let ids: Option<Vec<LogStreamId>> = list.into_iter().collect();
+            return Ok(ids.map_or(super::LogsqlFilter::Any, |ids| to_filter(StreamIdFilter::List(ids))));
+        }
         Err(error) => error,
     };
     c.reset(mark);

@@ -251,7 +251,8 @@ fn suggest_duration(text: &str, next: &str) -> Option<String> {
 fn day_range(c: &mut LogsqlCursor<'_>) -> Result<DayRange> {
     let (bounds, [start, end], text) = interval(c, "a time of day as hh:mm", parse_clock_time)?;
     let (offset, offset_text) = offset(c)?;
-    let wraps = start > end;
+    // An excluded end at midnight is the end of the day.
+    let wraps = start > end || bounds.open_right && end == 0;
     let start = start + i64::from(bounds.open_left);
     let end = end - i64::from(bounds.open_right);
     Ok(DayRange {
@@ -266,7 +267,8 @@ fn day_range(c: &mut LogsqlCursor<'_>) -> Result<DayRange> {
 fn week_range(c: &mut LogsqlCursor<'_>) -> Result<WeekRange> {
     let (bounds, [start, end], text) = interval(c, "a day of the week", parse_weekday)?;
     let (offset, offset_text) = offset(c)?;
-    let wraps = start > end;
+    // An excluded Sunday or Saturday stands for that of the adjacent week.
+    let wraps = start > end || bounds.open_right && end == 0 || bounds.open_left && start == 6;
     let start = start + i8::from(bounds.open_left);
     let end = end - i8::from(bounds.open_right);
     Ok(WeekRange {

@@ -1,20 +1,22 @@
 //! Detects common mistakes in filters. The grammar accepts them, usually as a search in `_msg`, which has no content in
-//! spans, so the query would silently return nothing. Each mistake is recorded with a suggested correction, and the
-//! query is rejected if a user may have typed it.
+//! spans, so the query would silently return nothing. Each mistake is recorded with a suggested correction and a
+//! severity, by which the caller decides between an error and a warning.
 
 use super::cursor::{CursorMark, LogsqlCursor, VALUE_END};
 use super::is_pipe_word;
 use super::lexer::{LogsqlToken, LogsqlTokenKind};
 use super::operators::{canonical_operator, is_operator_symbol, source_text, split_operator};
 use super::row_kind::RowKind;
-use super::typo::{TypoDiagnostic, byte_range};
-use crate::ast::{StreamMatch, StreamTest};
+use super::typo::{TypoDiagnostic, TypoSeverity, byte_range};
+use crate::ast::{LogsqlFilter, StreamMatch, StreamTest};
+use crate::exec::RowBlock;
+use crate::exec::filters::RowFilter;
 use crate::fields::{
-    LogsqlField, StreamLabels, guess_attribute_field, is_http_status_mixup, is_span_field_prefix, suggest_field,
-    unknown_computed_field_error,
+    LogsqlField, StreamLabels, guess_attribute_field, is_http_status_mixup, is_numeric, is_span_field_prefix,
+    suggest_field, unknown_computed_field_error,
 };
 use crate::quote::{AlwaysQuoted, MaybeQuoted};
-use crate::value::parse_quantity;
+use crate::value::{parse_int, parse_quantity};
 
 /// An attribute name starts with one of these prefixes and a colon.
 const ATTRIBUTE_PREFIXES: [&str; 7] = [
@@ -175,18 +177,25 @@ fn detect_sql_operator(c: &LogsqlCursor<'_>, mark: CursorMark) -> Option<String>
     ))
 }
 
-/// Checks a label matcher whose operator is at `operator`. Span streams have only two labels.
+/// Checks a label matcher whose operator is at `operator`.
 pub(super) fn check_stream_label(c: &mut LogsqlCursor<'_>, start: CursorMark, operator: CursorMark, test: &StreamTest) {
     let label = test.label.as_str();
     let matches_all = matches!(&test.test, StreamMatch::Regexp(regexp) if regexp.text() == ".*");
-    if matches_all || StreamLabels::label_column(label).is_some() {
+    // Labels are compared as they are, so `{kind="server"}` would match nothing.
+    let is_name_of_number = match &test.test {
+        StreamMatch::Equal(value) | StreamMatch::NotEqual(value) => {
+            is_numeric(label) && !value.is_empty() && parse_int(value).is_none()
+        }
+        StreamMatch::Regexp(_) | StreamMatch::NotRegexp(_) => false,
+    };
+    if matches_all || StreamLabels::label_column(label).is_some() && !is_name_of_number {
         return;
     }
     let known_field =
         suggest_field(label).or_else(|| (LogsqlField::resolve(label) != LogsqlField::Absent).then(|| label.to_owned()));
     let matcher_text = source_text(c.since(operator));
     let hint = match known_field {
-        Some(field) if StreamLabels::label_column(&field).is_some() => format!("write {field}{matcher_text}"),
+        Some(field) if StreamLabels::names().contains(&field.as_str()) => format!("write {field}{matcher_text}"),
         Some(field) => format!("write {} outside of the braces", as_field_filter(&field, &matcher_text)),
         // No stream has this label, and the matcher accepts a missing label.
         None if test.matches("") => return,
@@ -196,7 +205,22 @@ pub(super) fn check_stream_label(c: &mut LogsqlCursor<'_>, start: CursorMark, op
         ),
     };
     let reason = format!("expected the label 'name' or 'resource_attr:service.name', found '{label}'; {hint}");
-    c.record_typo(start, reason);
+    let severity = if test.matches("") {
+        TypoSeverity::CanMatch
+    } else {
+        TypoSeverity::UnknownField
+    };
+    c.record_typo(start, TypoDiagnostic::from(reason).with_severity(severity));
+}
+
+/// Returns the severity of `filter` on a field that no span has.
+pub(super) fn unknown_field_severity(filter: &LogsqlFilter) -> TypoSeverity {
+    let empty_row = RowBlock::new(1);
+    if RowFilter::new(filter).is_ok_and(|filter| filter.matches(&empty_row).contains(&true)) {
+        TypoSeverity::CanMatch
+    } else {
+        TypoSeverity::UnknownField
+    }
 }
 
 /// Rewrites a label matcher as a field filter.
@@ -444,6 +468,7 @@ pub(super) fn check_operator(c: &mut LogsqlCursor<'_>, mark: CursorMark, field: 
                 suggestion.to_owned(),
             )
         }),
+        severity: TypoSeverity::Malformed,
     };
     c.record_typo(mark, typo);
 }

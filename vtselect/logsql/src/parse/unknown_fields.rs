@@ -2,6 +2,7 @@
 //! put all rows into one group, or yield no number.
 
 use super::cursor::{CursorMark, LogsqlCursor};
+use super::typo::{TypoDiagnostic, TypoSeverity};
 use crate::ast::pipes::MathExpr;
 use crate::ast::{FieldPattern, Pipe};
 use crate::exec::stats::build_function;
@@ -35,7 +36,8 @@ impl KnownRowFields {
         self.added_fields.extend(added.iter().flatten().cloned());
         for name in fields_read_by(pipe) {
             if let Some(reason) = unknown_field_message(&name).filter(|_| !self.added_fields.contains(&name)) {
-                c.record_typo(c.find_since(mark, &name), reason);
+                let typo = TypoDiagnostic::from(reason).with_severity(TypoSeverity::CanMatch);
+                c.record_typo(c.find_since(mark, &name), typo);
             }
         }
         self.are_known = added.is_some();

@@ -4,9 +4,9 @@ use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::text_filter::TextFilter;
 use common_plan::query::{Column, FieldSearch, FieldSet, Predicate, SpanField, SpanFilter};
 
-use crate::ast::{FieldTest, LogsqlFilter, StreamMatch, StreamSelector, StreamTest};
-use crate::exec::filters::text_filter;
-use crate::fields::{LogsqlField, StreamLabels, stored_fields};
+use crate::ast::{FieldTest, LogsqlFilter, StreamSelector, StreamTest};
+use crate::exec::filters::{label_text_filter, text_filter};
+use crate::fields::{LogsqlField, StreamLabels, is_status, matches_unset_status, stored_fields, unset_status_filter};
 use crate::value;
 
 /// A filter split into a time range and two parts that must both match.
@@ -82,9 +82,7 @@ pub(super) fn push_down(filter: &LogsqlFilter) -> Option<SpanFilter> {
             }
             match (&field, field.constant()) {
                 (_, Some(constant)) => constant_filter(test.matches(constant)),
-                (LogsqlField::Column(column) | LogsqlField::AnyOf(column), _) => {
-                    SpanFilter::Test(column.clone(), Predicate::Field(test))
-                }
+                (LogsqlField::Column(column) | LogsqlField::AnyOf(column), _) => column_filter(column, test),
                 _ => return None,
             }
         }
@@ -92,15 +90,32 @@ pub(super) fn push_down(filter: &LogsqlFilter) -> Option<SpanFilter> {
     })
 }
 
+/// Translates a test on the value that rows have for `column`.
+fn column_filter(column: &Column, test: TextFilter) -> SpanFilter {
+    // Stores take an unset status for a missing value, so their outcome for it may need a correction.
+    let unset_outcome = is_status(column).then(|| (matches_unset_status(&test), test.matches("")));
+    let stored = SpanFilter::Test(column.clone(), Predicate::Field(test));
+    match unset_outcome {
+        Some((true, false)) => disjunction(vec![stored, unset_status_filter()]),
+        Some((false, true)) => stored.and(!unset_status_filter()),
+        _ => stored,
+    }
+}
+
 /// Translates a test on the fields with a prefix. Returns `None` if it can only be evaluated on rows.
 fn field_search(prefix: &str, test: &FieldTest) -> Option<SpanFilter> {
     // A search compares numbers as doubles.
     let filter = text_filter(test).filter(|_| exact_int_bounds(test).is_none())?;
     let fields = stored_fields(prefix)?;
-    Some(if fields == FieldSet::default() {
-        SpanFilter::None
+    if fields == FieldSet::default() {
+        return Some(SpanFilter::None);
+    }
+    let finds_unset_status = fields.columns.iter().any(is_status) && matches_unset_status(&filter);
+    let search = SpanFilter::AnyField(Box::new(FieldSearch { fields, filter }));
+    Some(if finds_unset_status {
+        disjunction(vec![search, unset_status_filter()])
     } else {
-        SpanFilter::AnyField(Box::new(FieldSearch { fields, filter }))
+        search
     })
 }
 
@@ -162,16 +177,11 @@ fn stream_filter(selector: &StreamSelector) -> SpanFilter {
     disjunction(selector.any_of.iter().map(all_of).collect())
 }
 
-/// Translates the condition on one label. Streams have only two labels, so any other label is always missing.
+/// Translates the condition on one label.
 fn label_filter(test: &StreamTest) -> SpanFilter {
-    let (negated, text) = match &test.test {
-        StreamMatch::Equal(value) => (false, TextFilter::Exact(value.clone())),
-        StreamMatch::NotEqual(value) => (true, TextFilter::Exact(value.clone())),
-        StreamMatch::Regexp(regexp) => (false, TextFilter::from_regexp(regexp)),
-        StreamMatch::NotRegexp(regexp) => (true, TextFilter::from_regexp(regexp)),
-    };
+    let (negated, text) = label_text_filter(test);
     let matches = match StreamLabels::label_column(&test.label) {
-        Some(column) => SpanFilter::Test(column, Predicate::Field(text)),
+        Some(column) => column_filter(&column, text),
         None => constant_filter(text.matches("")),
     };
     if negated { !matches } else { matches }

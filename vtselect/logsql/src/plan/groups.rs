@@ -14,7 +14,8 @@ use crate::exec::pipes::CountedTuples;
 use crate::exec::stats::{StatsFunction, build_function};
 use crate::exec::{ArcStr, RowBlock};
 use crate::fields::{
-    LogsqlField, StreamNameCache, TIME, column_name, format_time_field, has_computed_prefix, span_rows,
+    LogsqlField, StreamNameCache, TIME, column_name, format_time_field, has_computed_prefix, is_status,
+    show_unset_status, span_rows,
 };
 
 /// Number of groups converted to rows at a time.
@@ -302,7 +303,11 @@ impl GroupByField {
     fn values(&self, parts: &mut [Vec<ArcStr>], len: usize, streams: &mut StreamNameCache) -> Vec<ArcStr> {
         let mut part = |index: usize| parts.get_mut(index).map(std::mem::take).unwrap_or_default();
         match &self.field {
-            LogsqlField::Column(_) => part(self.key_index),
+            LogsqlField::Column(column) => {
+                let mut values = part(self.key_index);
+                show_unset_status(column, &mut values);
+                values
+            }
             LogsqlField::Time => part(self.key_index)
                 .iter()
                 .map(|time| format_time_field(time))
@@ -342,10 +347,12 @@ fn resolve_group_key<'f>(
 }
 
 /// True if storage buckets the values of `field` in the same way as the LogsQL pipes. That is not so for timestamp
-/// columns with calendar buckets, where storage uses the time and the pipes use its string form.
+/// columns with calendar buckets, where storage uses the time and the pipes use its string form. Nor is it for the
+/// status, which storage leaves out of the buckets if it is unset.
 fn has_same_buckets(field: &LogsqlField, bucket: &BucketSpec) -> bool {
     let is_time = |column: Column| GroupKey { column, bucket: None }.is_time();
     match field {
+        LogsqlField::Column(column) if is_status(column) => false,
         LogsqlField::Column(column) => matches!(bucket.size, BucketSize::Number(_)) || !is_time(column.clone()),
         _ => true,
     }
@@ -415,14 +422,15 @@ fn pick_span_by(extreme: MinOrMax, source: &str) -> Option<(FunctionKind, Vec<Co
     let column = match LogsqlField::resolve(source) {
         // The row of a picked span has no computed columns.
         LogsqlField::Column(Column::Computed(_)) => return None,
-        LogsqlField::Column(column) if column_name(&column) == source => column,
+        LogsqlField::Column(column) if column_name(&column) == source && !is_status(&column) => column,
         LogsqlField::Time => start_time_column(),
         _ => return None,
     };
     Some((FunctionKind::PickSpan(PickStrategy::By(extreme)), vec![column]))
 }
 
-/// Returns the columns of the named fields, or `None` unless each maps directly to a column.
+/// Returns the columns of the named fields, or `None` unless each maps directly to a column. The functions of storage
+/// skip an unset status, so that column does not count.
 fn resolve_columns<'f>(mut names: impl Iterator<Item = &'f str>) -> Option<Vec<Column>> {
     names.try_fold(Vec::new(), |mut all, name| {
         let field = if name.ends_with('*') {
@@ -430,7 +438,7 @@ fn resolve_columns<'f>(mut names: impl Iterator<Item = &'f str>) -> Option<Vec<C
         } else {
             LogsqlField::resolve(name).column().cloned()
         };
-        all.push(field?);
+        all.push(field.filter(|column| !is_status(column))?);
         Some(all)
     })
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::ast::pipes::{FieldListPipe, MathExpr, SortField, StatsGroupBy, StatsPipe};
 use crate::ast::{FieldPattern, FieldTest, LogsqlFilter, Pipe};
 use crate::exec::stats::build_function;
-use crate::fields::{STREAM, STREAM_ID, TIME};
+use crate::fields::{STREAM, STREAM_ID, StreamLabels, TIME};
 
 /// Fields that must be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,7 +67,12 @@ impl NeededFields {
                 filters.iter().for_each(|filter| self.add_filter(filter))
             }
             LogsqlFilter::Not(filter) => self.add_filter(filter),
-            LogsqlFilter::Stream(_) => self.add(STREAM),
+            LogsqlFilter::Stream(selector) => {
+                self.add(STREAM);
+                for label in selector.labels().filter(|label| StreamLabels::is_further_label(label)) {
+                    self.add(label);
+                }
+            }
             LogsqlFilter::StreamId(_) => self.add(STREAM_ID),
             LogsqlFilter::Time(_) | LogsqlFilter::DayRange(_) | LogsqlFilter::WeekRange(_) => self.add(TIME),
             LogsqlFilter::Field(name, test) => {

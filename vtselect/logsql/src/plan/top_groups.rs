@@ -10,7 +10,7 @@ use std::cmp::Ordering;
 use super::AggregatePushdown;
 use crate::ast::pipes::{SortField, SortPipe};
 use crate::exec::{ExecError, MemoryReservation};
-use crate::fields::LogsqlField;
+use crate::fields::is_status;
 
 impl AggregatePushdown {
     /// Returns the groups that pass `sort`, in their original order. Returns all groups if that cannot be decided
@@ -77,7 +77,7 @@ impl AggregatePushdown {
             };
         }
         let field = self.by.iter().find(|field| field.name == by.name)?;
-        if !matches!(field.field, LogsqlField::Column(_)) {
+        if field.field.column().is_none_or(is_status) {
             return None;
         }
         let mut text = String::new();

@@ -1,27 +1,12 @@
-//! Makes the stats functions that select a single value ignore rows without a value.
+//! Makes the stats functions that select a single value ignore rows without a computed field.
 
 use crate::ast::pipes::StatsCall;
-use crate::ast::{FieldPattern, FieldTest, FilterValues, LogsqlFilter, LogsqlQuery, Pipe, StatsFunc};
-
-/// Fields that every span has.
-const ALWAYS_PRESENT_FIELDS: [&str; 9] = [
-    "_msg",
-    "_stream",
-    "_stream_id",
-    "_time",
-    "duration",
-    "end_time_unix_nano",
-    "span_id",
-    "start_time_unix_nano",
-    "trace_id",
-];
-
-/// How a missing value and an empty string appear in a row.
-const NO_VALUE: [&str; 2] = ["", "-"];
+use crate::ast::{FieldTest, LogsqlFilter, LogsqlQuery, Pipe, StatsFunc};
+use crate::fields::has_computed_prefix;
 
 impl LogsqlQuery {
-    /// Makes `min`, `max`, `median` and `quantile` of one field skip rows that have no value for it. By default they
-    /// treat a missing value as the smallest, so a single row without the attribute would hide the result.
+    /// Makes `min`, `max`, `median` and `quantile` of one `genai:` or `derived:` field skip the rows without it, which
+    /// are most spans. For all other fields, LogsQL defines a missing value as the smallest.
     pub(super) fn skip_missing_values(&mut self) {
         self.for_each_query(&mut |query| {
             for pipe in &mut query.pipes {
@@ -40,19 +25,14 @@ fn add_has_value_condition(call: &mut StatsCall) {
         _ => return,
     };
     let [field] = fields.as_slice() else { return };
-    if field.prefix().is_some() || ALWAYS_PRESENT_FIELDS.contains(&field.as_str()) {
+    if field.prefix().is_some() || !has_computed_prefix(field.as_str()) {
         return;
     }
-    let has_value = has_value_filter(field);
+    let has_value = LogsqlFilter::Field(field.as_str().to_owned(), FieldTest::Prefix(String::new()));
     call.condition = Some(match call.condition.take() {
         Some(condition) => LogsqlFilter::and(vec![condition, has_value]),
         None => has_value,
     });
-}
-
-fn has_value_filter(field: &FieldPattern) -> LogsqlFilter {
-    let none = FilterValues::List(NO_VALUE.map(str::to_owned).into());
-    LogsqlFilter::Field(field.as_str().to_owned(), FieldTest::In(none)).negate()
 }
 
 #[cfg(test)]
@@ -60,15 +40,16 @@ mod tests {
     use crate::{ParseContext, parse_query};
 
     #[test]
-    fn only_functions_of_one_field_get_a_condition() {
-        let query = "* | stats min(a) x, median(b) if (c) y, max(duration), quantile(0.9, a, b), min(a*), sum(a)";
-        let mut query = parse_query(query, &ParseContext::at(0)).expect("valid");
+    fn only_functions_of_one_computed_field_get_a_condition() {
+        let parse = |text: &str| parse_query(text, &ParseContext::at(0)).expect(text);
+        let others = "max(kind) a, min(\"span_attr:x\") b, min(genai:cost, duration) c, sum(genai:cost) d";
+        let mut query = parse(&format!(
+            "* | stats min(genai:cost) x, median(genai:cost) if (c) y, {others}"
+        ));
         query.skip_missing_values();
-        assert_eq!(
-            query.to_string(),
-            "* | stats min(a) if (!a:in(\"\",\"-\")) as x, median(b) if (c !b:in(\"\",\"-\")) as y, \
-             max(duration) as \"max(duration)\", quantile(0.9, a, b) as \"quantile(0.9, a, b)\", \
-             min(a*) as \"min(a*)\", sum(a) as \"sum(a)\""
+        let expected = format!(
+            "* | stats min(genai:cost) if (genai:cost:*) x, median(genai:cost) if (c genai:cost:*) y, {others}"
         );
+        assert_eq!(query.to_string(), parse(&expected).to_string());
     }
 }

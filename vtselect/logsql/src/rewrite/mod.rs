@@ -36,7 +36,7 @@ impl LogsqlQuery {
     }
 
     /// Adapts a query over spans to what users expect, where plain LogsQL differs: missing values, time zones and the
-    /// spelling of values. Fails if a comparison makes no sense.
+    /// spelling of values. Fails if a comparison makes no sense. The query is completely adapted even then.
     pub fn adapt_to_spans(&mut self) -> Result<(), InvalidComparison> {
         self.skip_missing_values();
         self.treat_offsets_as_time_zones();

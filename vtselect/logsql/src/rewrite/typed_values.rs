@@ -1,6 +1,10 @@
 //! Normalizes the values that users compare intrinsic span fields with: upper-case ids, `5ms` for a number of
 //! nanoseconds, `error` for a status.
 
+use common_model::span::StatusCode;
+use std::cmp::Reverse;
+
+use crate::TypoSeverity;
 use crate::ast::{FieldTest, FilterValues, LogsqlFilter, LogsqlQuery, Pipe, PipeChild};
 use crate::fields::{
     SPAN_STATUS_HINT, expected_value_hint, is_http_status_mixup, is_numeric, stored_values_by_name, to_stored_prefix,
@@ -14,23 +18,63 @@ pub struct InvalidComparison {
     field: String,
     test: String,
     expected: String,
+    severity: TypoSeverity,
+}
+
+impl InvalidComparison {
+    /// Tells whether the query can return rows despite the comparison.
+    pub fn severity(&self) -> TypoSeverity {
+        self.severity
+    }
+
+    fn new(field: &str, test: &str, expected: String) -> Self {
+        Self {
+            field: field.to_owned(),
+            test: test.to_owned(),
+            expected,
+            severity: TypoSeverity::Malformed,
+        }
+    }
+
+    fn downgraded_if(mut self, can_match: bool) -> Self {
+        if can_match {
+            self.severity = TypoSeverity::CanMatch;
+        }
+        self
+    }
+}
+
+type Checked = Result<(), InvalidComparison>;
+
+/// Combines the results for conditions that must all hold. Consumes all results, and returns the first of the worst.
+fn all_of(results: impl Iterator<Item = Checked>) -> Checked {
+    let errors = results.filter_map(Result::err);
+    errors.min_by_key(|error| Reverse(error.severity)).map_or(Ok(()), Err)
+}
+
+/// Like [`all_of`], for alternatives.
+fn any_of(results: impl Iterator<Item = Checked>) -> Checked {
+    let results: Vec<Checked> = results.collect();
+    let can_match = results.iter().any(|result| match result {
+        Ok(()) => true,
+        Err(error) => error.severity == TypoSeverity::CanMatch,
+    });
+    all_of(results.into_iter()).map_err(|error| error.downgraded_if(can_match))
 }
 
 impl LogsqlQuery {
-    /// Converts the values that span fields are compared with to their stored form. Fails if a numeric field is
-    /// compared with a string by order.
-    pub(super) fn normalize_field_values(&mut self) -> Result<(), InvalidComparison> {
-        let mut result = Ok(());
-        let mut normalize = |filter: &mut LogsqlFilter| {
-            if result.is_ok() {
-                result = normalize_filter(filter);
-            }
-        };
+    /// Converts the values that span fields are compared with to their stored form. Fails if a comparison makes no
+    /// sense, but converts all other values even then.
+    pub(super) fn normalize_field_values(&mut self) -> Checked {
+        let mut results = Vec::new();
         self.for_each_query(&mut |query| {
-            normalize(&mut query.filter);
+            results.push(normalize_filter(&mut query.filter));
             for pipe in &mut query.pipes {
+                let keeps_other_rows = !matches!(pipe, Pipe::Filter(_));
                 pipe.for_each_part(&mut |part| match part {
-                    PipeChild::Filter(filter) => normalize(filter),
+                    PipeChild::Filter(filter) => {
+                        results.push(normalize_filter(filter).map_err(|error| error.downgraded_if(keeps_other_rows)));
+                    }
                     PipeChild::Query(_) => {}
                 });
                 if !preserves_span_fields(pipe) {
@@ -38,7 +82,7 @@ impl LogsqlQuery {
                 }
             }
         });
-        result
+        all_of(results.into_iter())
     }
 }
 
@@ -50,20 +94,21 @@ fn preserves_span_fields(pipe: &Pipe) -> bool {
     )
 }
 
-fn normalize_filter(filter: &mut LogsqlFilter) -> Result<(), InvalidComparison> {
+fn normalize_filter(filter: &mut LogsqlFilter) -> Checked {
     match filter {
-        LogsqlFilter::And(filters) | LogsqlFilter::Or(filters) => filters.iter_mut().try_for_each(normalize_filter),
-        LogsqlFilter::Not(filter) => normalize_filter(filter),
+        LogsqlFilter::And(filters) => all_of(filters.iter_mut().map(normalize_filter)),
+        LogsqlFilter::Or(filters) => any_of(filters.iter_mut().map(normalize_filter)),
+        LogsqlFilter::Not(filter) => normalize_filter(filter).map_err(|error| error.downgraded_if(true)),
         LogsqlFilter::Field(field, test) => normalize_test(field, test),
         _ => Ok(()),
     }
 }
 
-fn normalize_test(field: &str, test: &mut FieldTest) -> Result<(), InvalidComparison> {
+fn normalize_test(field: &str, test: &mut FieldTest) -> Checked {
     match test {
         FieldTest::Exact(value) | FieldTest::Phrase(value) => normalize_value(field, value)?,
         FieldTest::In(FilterValues::List(values)) => {
-            values.iter_mut().try_for_each(|value| normalize_value(field, value))?
+            any_of(values.iter_mut().map(|value| normalize_value(field, value)))?;
         }
         FieldTest::ExactPrefix(prefix) | FieldTest::Prefix(prefix) if !prefix.is_empty() => {
             if let Some(stored) = to_stored_prefix(field, prefix) {
@@ -85,22 +130,18 @@ fn normalize_test(field: &str, test: &mut FieldTest) -> Result<(), InvalidCompar
                 .iter()
                 .any(|bound| is_http_status_mixup(field, *bound)) =>
         {
-            return Err(InvalidComparison {
-                field: field.to_owned(),
-                test: range.text.clone(),
-                expected: SPAN_STATUS_HINT.to_owned(),
-            });
+            let error = InvalidComparison::new(field, &range.text, SPAN_STATUS_HINT.to_owned());
+            return Err(error.downgraded_if(range.min <= f64::from(StatusCode::ERROR.0)));
         }
         FieldTest::StringRange(range) if range.text.starts_with(['<', '>']) && is_numeric(field) => {
             // `>""` tests whether the field has a value.
             let min = range.min.trim_end_matches('\0');
             let max = range.max.as_deref().unwrap_or_default();
             if !(min.is_empty() && max.trim_end_matches('\0').is_empty()) {
-                return Err(InvalidComparison {
-                    field: field.to_owned(),
-                    test: range.text.clone(),
-                    expected: format!("a number that '{field}' is compared with, such as 5, 100ms or 1.5s"),
-                });
+                let expected = format!("a number that '{field}' is compared with, such as 5, 100ms or 1.5s");
+                // Digits sort before letters.
+                let can_match = min <= "9";
+                return Err(InvalidComparison::new(field, &range.text, expected).downgraded_if(can_match));
             }
         }
         _ => {}
@@ -108,13 +149,9 @@ fn normalize_test(field: &str, test: &mut FieldTest) -> Result<(), InvalidCompar
     Ok(())
 }
 
-fn normalize_value(field: &str, value: &mut String) -> Result<(), InvalidComparison> {
+fn normalize_value(field: &str, value: &mut String) -> Checked {
     if let Some(expected) = expected_value_hint(field, value) {
-        return Err(InvalidComparison {
-            field: field.to_owned(),
-            test: value.clone(),
-            expected,
-        });
+        return Err(InvalidComparison::new(field, value, expected));
     }
     if let Some(stored) = to_stored_value(field, value) {
         *value = stored;
@@ -136,7 +173,7 @@ fn resolve_enum_names(field: &str, test: &mut FieldTest, matches: impl Fn(&str) 
 
 #[cfg(test)]
 mod tests {
-    use crate::{ParseContext, parse_query};
+    use crate::{ParseContext, TypoSeverity, parse_query};
 
     fn normalize(text: &str) -> Result<String, String> {
         let mut query = parse_query(text, &ParseContext::at(0)).expect(text);
@@ -179,10 +216,10 @@ mod tests {
                 "status_code:=STATUS_CODE_ERROR kind:=SPAN_KIND_UNSPECIFIED",
                 "status_code:=2 kind:=\"\"".to_owned(),
             ),
-            ("status_code:in(ok, unset)", "status_code:in(1,\"\")".to_owned()),
+            ("status_code:in(ok, unset)", "status_code:in(1,0)".to_owned()),
             (
                 "status_code:!=0 flags:0 duration:=0",
-                "!status_code:=\"\" flags:\"\" duration:=0".to_owned(),
+                "!status_code:=0 flags:\"\" duration:=0".to_owned(),
             ),
             (
                 "start_time_unix_nano:=\"1970-01-01T00:00:01Z\"",
@@ -244,6 +281,28 @@ mod tests {
         ] {
             assert!(normalize(right).is_ok(), "{right}");
         }
+    }
+
+    #[test]
+    fn an_impossible_value_is_mild_if_the_query_can_still_match() {
+        for (text, can_match) in [
+            ("status_code:<500", true),
+            ("status_code:!=500", true),
+            ("kind:in(http, server)", true),
+            ("kind:=http or name:x", true),
+            ("duration:<foo", true),
+            ("* | stats count() if (kind:=http) n", true),
+            ("status_code:>=500", false),
+            ("kind:in(http, grpc)", false),
+            ("!kind:=http duration:>foo", false),
+        ] {
+            let mut query = parse_query(text, &ParseContext::at(0)).expect(text);
+            let error = query.normalize_field_values().expect_err(text);
+            assert_eq!(error.severity() == TypoSeverity::CanMatch, can_match, "{text}");
+        }
+        let mut query = parse_query("kind:in(http, server)", &ParseContext::at(0)).expect("valid");
+        assert!(query.normalize_field_values().is_err());
+        assert_eq!(query.to_string(), "kind:in(http,2)");
     }
 
     #[test]

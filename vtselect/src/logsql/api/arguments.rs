@@ -26,7 +26,7 @@ use vtselect_logsql::fields::suggest_field;
 use vtselect_logsql::quote::AlwaysQuoted;
 use vtselect_logsql::value::{parse_duration, parse_time};
 use vtselect_logsql::{
-    LogsqlParseError, ParseContext, corrected_query, parse_user_filter, parse_user_query, quote_if_needed,
+    LogsqlParseError, ParseContext, TypoSeverity, corrected_query, parse_tolerantly, parse_user_filter, quote_if_needed,
 };
 use vtselect_runner::http::{UrlParams, read_body};
 use vtselect_runner::query::{ParamError, QueryLanguage, QueryRequest, ResultKind};
@@ -87,6 +87,8 @@ pub(super) struct LogsqlArgs {
     /// Arrival time of the request, in Unix nanoseconds.
     pub(super) now: i64,
     zone_offset: i64,
+    /// The mildest typo that fails the request. Milder ones cause a warning.
+    rejected_typos: TypoSeverity,
 }
 
 /// A request with its parsed query, including the filters that its arguments add.
@@ -104,6 +106,8 @@ pub(super) struct LogsqlRequest {
     /// True if spans are counted by their sampling rate.
     pub(super) extrapolates: bool,
     pub(super) result_kind: ResultKind,
+    /// The message about a typo with which the query runs anyway.
+    pub(super) typo_warning: Option<String>,
 }
 
 impl LogsqlRequest {
@@ -216,6 +220,12 @@ impl LogsqlArgs {
             is_from_browser: is_from_browser(&parts.headers),
             now: i64::try_from(now).unwrap_or(i64::MAX),
             zone_offset: local_zone_offset(),
+            // In VictoriaTraces, a rule on a field that no span has is healthy, and may record a count of 0.
+            rejected_typos: if parts.uri.path().contains("/stats_query") {
+                TypoSeverity::Malformed
+            } else {
+                TypoSeverity::UnknownField
+            },
         })
     }
 
@@ -336,7 +346,9 @@ impl LogsqlArgs {
 
     /// Like [`Self::into_query`], for endpoints that take only a filter. Pipes are rejected, or dropped if
     /// `ignore_pipes` is set.
-    pub(super) fn into_filter(self) -> Result<LogsqlRequest, LogsqlApiError> {
+    pub(super) fn into_filter(mut self) -> Result<LogsqlRequest, LogsqlApiError> {
+        // VictoriaTraces has none of these endpoints, so no existing query needs a typo to be accepted.
+        self.rejected_typos = TypoSeverity::CanMatch;
         let mut request = self.into_query()?;
         if request.args.is_enabled("ignore_pipes") {
             request.query.drop_pipes();
@@ -382,10 +394,9 @@ impl LogsqlArgs {
             now: eval_time.saturating_sub(1),
             zone_offset: self.zone_offset,
         };
-        let mut query = match self.get("query") {
-            Some(text) => {
-                parse_user_query(text, &context).map_err(|error| parse_error_with_hint(text, &context, &error))?
-            }
+        let (mut query, mut typo_warning) = match self.get("query") {
+            Some(text) => parse_tolerantly(text, &context, self.rejected_typos)
+                .map_err(|error| parse_error_with_hint(text, &context, &error))?,
             None => {
                 return Err(LogsqlApiError::bad_request(
                     "cannot parse query []: missing query; context: []",
@@ -407,13 +418,19 @@ impl LogsqlArgs {
         {
             query.add_filter(&extra_stream_filter(text, &context)?);
         }
-        query
-            .adapt_to_spans()
-            .map_err(|error| LogsqlApiError::bad_request(format!("cannot parse query [{query}]: {error}")))?;
+        if let Err(error) = query.adapt_to_spans() {
+            if error.severity() >= self.rejected_typos {
+                return Err(LogsqlApiError::bad_request(format!(
+                    "cannot parse query [{query}]: {error}"
+                )));
+            }
+            typo_warning = typo_warning.or_else(|| Some(error.to_string()));
+        }
         Ok(LogsqlRequest {
             timeout: self.timeout()?,
             extrapolates: self.is_enabled("extrapolate"),
             result_kind: ResultKind::Numbers,
+            typo_warning,
             has_own_start: query.time_range().start > 0,
             args: self,
             query,

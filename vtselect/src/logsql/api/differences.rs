@@ -4,7 +4,7 @@
 use axum::extract::{Request, State};
 use common_model::time::TimeRange;
 use common_plan::contract::CaveatReason;
-use common_plan::query::{Column, QueryPlan, QueryShape, SpanField, SpanFilter, field_text};
+use common_plan::query::{Column, QueryPlan, QueryShape, SpanField, SpanFilter};
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};
@@ -19,7 +19,7 @@ use crate::logsql::run::LogsqlEngine;
 use vtselect_findings::{compare_event_names, is_compared_event_field};
 use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::ExecError;
-use vtselect_logsql::fields::column_name;
+use vtselect_logsql::fields::{column_name, value_text};
 use vtselect_logsql::{ParseContext, parse_user_query};
 use vtselect_runner::http::openapi::{PartialResponseParam, TenantHeaders};
 use vtselect_runner::query::differences::{FieldDifferences, SpanSetComparison, SpanSetCounts, ValueDifference};
@@ -309,7 +309,7 @@ impl FieldDifferencesJson {
 impl ValueDifferenceJson {
     fn from_difference(column: &Column, found: ValueDifference) -> Self {
         Self {
-            value: field_text(column, &found.value).into_owned(),
+            value: value_text(column, &found.value).to_string(),
             selected: found.spans.selection,
             rest: found.spans.rest,
             difference: found.difference,

@@ -42,6 +42,9 @@ impl LogsqlApi {
         } else if request.args.get("extrapolate").is_none() {
             session.warn_of_sampling();
         }
+        if let Some(warning) = &request.typo_warning {
+            session.caveats().add(CaveatReason::NoEffect, warning);
+        }
         if let Some(warning) = request.args.switch_warning() {
             session.caveats().add(CaveatReason::NoEffect, &warning);
         }

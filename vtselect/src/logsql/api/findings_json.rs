@@ -2,7 +2,6 @@
 //! because they exceed the precision of JavaScript numbers.
 
 use common_model::time::UnixNanos;
-use common_plan::query::field_text;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -10,7 +9,7 @@ use vtselect_findings::{
     AnomalyFinding, AnomalyReport, ErrorGroup, ErrorSummary, ExampleSpan, FieldValuePair, PerTraceAverages, Proportion,
     SpanOperation, TimeBreakdown, TraceDifferences,
 };
-use vtselect_logsql::fields::column_name;
+use vtselect_logsql::fields::{column_name, value_text};
 
 /// The detected anomalies, and the coverage of the search.
 #[derive(Serialize, ToSchema)]
@@ -146,7 +145,7 @@ impl From<&AnomalyFinding> for AnomalyJson {
             values: correlated
                 .values
                 .iter()
-                .map(|value| field_text(&correlated.column, value).into_owned())
+                .map(|value| value_text(&correlated.column, value).to_string())
                 .collect(),
             affected: correlated.affected.into(),
             others: correlated.others.into(),
@@ -411,7 +410,7 @@ impl From<&FieldValuePair> for FieldValueJson {
     fn from(pair: &FieldValuePair) -> Self {
         Self {
             field: column_name(&pair.column),
-            value: field_text(&pair.column, &pair.value).into_owned(),
+            value: value_text(&pair.column, &pair.value).to_string(),
         }
     }
 }

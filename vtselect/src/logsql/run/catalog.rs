@@ -13,7 +13,7 @@ use vtselect_logsql::ast::Pipe;
 use vtselect_logsql::ast::pipes::{FacetsPipe, NamedResultPipe};
 use vtselect_logsql::exec::pipes::{CountedTuples, FacetsBuilder};
 use vtselect_logsql::exec::{ArcStr, ExecContext, ExecError, RowBlock, RowBlockSink, RowDemand};
-use vtselect_logsql::fields::{MESSAGE, STREAM, STREAM_ID, StreamNameCache, TIME, column_name};
+use vtselect_logsql::fields::{MESSAGE, STATUS_CODE, STREAM, STREAM_ID, StreamNameCache, TIME, column_name};
 use vtselect_logsql::plan::{AggregatePushdown, start_time_column};
 
 /// Maximum number of functions in one aggregate query.
@@ -39,7 +39,7 @@ impl LogsqlEngine {
         // Every span has these fields, just as it has a trace id.
         let spans = hits.get("trace_id").copied().unwrap_or_default();
         if spans > 0 {
-            hits.extend([TIME, STREAM, STREAM_ID, MESSAGE].map(|name| (name.into(), spans)));
+            hits.extend([TIME, STREAM, STREAM_ID, MESSAGE, STATUS_CODE].map(|name| (name.into(), spans)));
         }
         let mut rows = RowBlock::new(hits.len());
         rows.set(&pipe.result, hits.keys().cloned().collect());
@@ -80,8 +80,9 @@ impl LogsqlEngine {
         if fields.contains(&start) {
             fields.push(TIME.to_owned());
         }
-        fields.extend([STREAM, STREAM_ID, MESSAGE].map(str::to_owned));
+        fields.extend([STREAM, STREAM_ID, MESSAGE, STATUS_CODE].map(str::to_owned));
         fields.sort_unstable();
+        fields.dedup();
         let mut facets = FacetsBuilder::new(pipe, context);
         for field in fields {
             let Some(grouping) = AggregatePushdown::count_by(std::slice::from_ref(&field)) else {

@@ -7,9 +7,9 @@ use common_plan::query::text_filter::{TextFilter, ValueType};
 use super::evaluate::{FieldCondition, LogsqlFilterNode};
 use super::fields::{FieldComparison, FieldRelation};
 use super::time::RowTimePredicate;
-use crate::ast::{FieldTest, FilterValues, LogsqlFilter, StreamIdFilter, StreamSelector};
+use crate::ast::{FieldTest, FilterValues, LogsqlFilter, StreamIdFilter, StreamMatch, StreamSelector, StreamTest};
 use crate::exec::ExecError;
-use crate::fields::STREAM_ID;
+use crate::fields::{STREAM_ID, StreamLabels};
 
 pub(super) fn lower_filter(filter: &LogsqlFilter) -> Result<LogsqlFilterNode, ExecError> {
     Ok(match filter {
@@ -119,9 +119,36 @@ fn resolved_values(values: &FilterValues) -> Option<Vec<String>> {
 /// An empty alternative selects every stream, so the filter then also matches rows without a stream.
 fn lower_stream_selector(selector: &StreamSelector) -> LogsqlFilterNode {
     if selector.any_of.iter().any(Vec::is_empty) {
-        LogsqlFilterNode::Always
+        return LogsqlFilterNode::Always;
+    }
+    if selector.labels().any(StreamLabels::is_further_label) {
+        let all_of = |tests: &Vec<StreamTest>| LogsqlFilterNode::And(tests.iter().map(lower_label).collect());
+        return LogsqlFilterNode::Or(selector.any_of.iter().map(all_of).collect());
+    }
+    LogsqlFilterNode::Stream(Arc::new(selector.clone()))
+}
+
+fn lower_label(test: &StreamTest) -> LogsqlFilterNode {
+    if !StreamLabels::is_further_label(&test.label) {
+        let any_of = vec![vec![test.clone()]];
+        return LogsqlFilterNode::Stream(Arc::new(StreamSelector { any_of }));
+    }
+    let (negated, text) = label_text_filter(test);
+    let node = LogsqlFilterNode::Field(test.label.clone(), FieldCondition::Text(text.compile().into()));
+    if negated {
+        LogsqlFilterNode::Not(Box::new(node))
     } else {
-        LogsqlFilterNode::Stream(Arc::new(selector.clone()))
+        node
+    }
+}
+
+/// Returns whether the condition on a label is negated, and the test of its value.
+pub fn label_text_filter(test: &StreamTest) -> (bool, TextFilter) {
+    match &test.test {
+        StreamMatch::Equal(value) => (false, TextFilter::Exact(value.clone())),
+        StreamMatch::NotEqual(value) => (true, TextFilter::Exact(value.clone())),
+        StreamMatch::Regexp(regexp) => (false, TextFilter::from_regexp(regexp)),
+        StreamMatch::NotRegexp(regexp) => (true, TextFilter::from_regexp(regexp)),
     }
 }
 

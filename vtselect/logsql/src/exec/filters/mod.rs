@@ -12,7 +12,7 @@ mod subqueries;
 mod tests;
 mod time;
 
-pub use lower::text_filter;
+pub use lower::{label_text_filter, text_filter};
 pub use subqueries::resolve_subqueries;
 
 use super::{ExecError, RowBlock};

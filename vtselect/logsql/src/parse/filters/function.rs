@@ -13,6 +13,7 @@ use crate::value::{parse_ipv4, parse_ipv4_cidr, parse_ipv6_cidr, parse_length};
 const MAX_UPPERCASE_LETTERS: usize = 10;
 
 /// A function argument. An unquoted `*` is the wildcard.
+#[derive(PartialEq, Eq)]
 enum FilterFunctionArgument {
     Star,
     Text(String),
@@ -75,11 +76,11 @@ pub(super) fn maybe_prefix(
     Ok(Some(test))
 }
 
-/// Parses a list of values or a subquery that produces them. `(*)` matches any value.
+/// Parses a list of values or a subquery that produces them. A list with `*` matches any value.
 pub(super) fn values(c: &mut LogsqlCursor<'_>, test: fn(FilterValues) -> FieldTest) -> Result<Option<FieldTest>> {
     let mark = c.mark();
     let list_error = match arguments(c) {
-        Ok(arguments) if matches!(arguments.as_slice(), [FilterFunctionArgument::Star]) => return Ok(None),
+        Ok(arguments) if arguments.contains(&FilterFunctionArgument::Star) => return Ok(None),
         Ok(_) => {
             c.reset(mark);
             return list(c).map(|list| Some(test(FilterValues::List(list))));

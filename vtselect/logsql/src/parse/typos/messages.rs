@@ -7,6 +7,7 @@ use crate::fields::NO_MESSAGE;
 use crate::parse::cursor::{CursorMark, LogsqlCursor};
 use crate::parse::operators::source_text;
 use crate::parse::row_kind::RowKind;
+use crate::parse::typo::{TypoDiagnostic, TypoSeverity};
 
 /// Maximum length in characters of a filter that is repeated in an error message.
 const MAX_ECHOED_FILTER_CHARS: usize = 50;
@@ -52,7 +53,10 @@ pub(in crate::parse) fn check_message_search(
             )
         }
     };
-    c.record_typo(mark, reason);
+    c.record_typo(
+        mark,
+        TypoDiagnostic::from(reason).with_severity(TypoSeverity::UnknownField),
+    );
 }
 
 /// True if the test can match the rows' placeholder message, or an empty message, since pipes may have removed it.

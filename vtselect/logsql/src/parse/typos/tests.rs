@@ -1,6 +1,6 @@
 //! Tests of typo detection: which queries are rejected, with which suggestion, and which are accepted.
 
-use crate::{ParseContext, corrected_query, parse_filter, parse_user_query};
+use crate::{ParseContext, TypoSeverity, corrected_query, parse_filter, parse_tolerantly, parse_user_query};
 use proptest::prelude::*;
 
 fn rejection_reason(query: &str) -> Option<String> {
@@ -97,16 +97,16 @@ fn mistyped_filters_are_rejected_with_a_suggestion() {
         ("span.http.route:=\"/a\"", "write \"span_attr:http.route\":=\"/a\""),
         ("span_attr.http.route:=\"/a\"", "write \"span_attr:http.route\":=\"/a\""),
         ("{status=\"error\"}", "write status_code:=\"error\" outside"),
-        ("{kind!=\"2\"}", "write kind:!=\"2\" outside"),
+        ("{kind!=\"server\"}", "write kind:!=\"server\" outside"),
         (
             "{resource.service.name=\"x\"}",
             "write resource_attr:service.name=\"x\"",
         ),
         (
-            "{span_attr:http.route=~\"/a.*\"}",
+            "{http.route=~\"/a.*\"}",
             "write \"span_attr:http.route\":~\"/a.*\" outside",
         ),
-        ("{kind not_in (\"2\")}", "write !kind:in(\"2\") outside"),
+        ("{status not_in (\"2\")}", "write !status_code:in(\"2\") outside"),
         ("{env=\"prod\"}", "write \"span_attr:env\":=\"prod\" outside"),
         ("duration:>100ms <800ms", "write duration:<800ms"),
         ("duration:>100ms and <800ms", "write duration:<800ms"),
@@ -239,6 +239,7 @@ fn intentional_queries_are_accepted() {
         "name:~\"=x&&y\"",
         "name:=\"x&&y\" name:\"a=b\"",
         "{name=\"x\",resource_attr:service.name=~\"y\"}",
+        "{resource_attr:env=\"prod\",kind!=\"2\"}",
         "options(concurrency=2) *",
         "duration:>100 ms:x",
         "_msg:=- _msg:* !_msg:\"\" _msg:\"\"",
@@ -262,6 +263,37 @@ fn intentional_queries_are_accepted() {
         "* | stats by (_time:60000000000 offset -5h30m) count()",
     ] {
         assert_eq!(rejection_reason(query), None, "{query}");
+    }
+}
+
+#[test]
+fn a_typo_is_mild_if_the_query_can_still_match() {
+    use TypoSeverity::{CanMatch, Malformed, UnknownField};
+    for (query, severity) in [
+        ("kind:2 !timeout", CanMatch),
+        ("timeout or kind:2", CanMatch),
+        ("service:=\"\"", CanMatch),
+        ("status:!=x", CanMatch),
+        ("{service!=\"x\"}", CanMatch),
+        ("{service=\"x\" or name=\"y\"}", CanMatch),
+        ("* | stats by (service) count()", CanMatch),
+        ("* | stats count() if (timeout) n", CanMatch),
+        ("service:=x", UnknownField),
+        ("{service=\"x\"}", UnknownField),
+        ("tags.path:a or tags.path:b", UnknownField),
+        ("resource_attr:service.name: \"nginx\"", UnknownField),
+        ("timeout or refused", UnknownField),
+        ("!timeout name = x", Malformed),
+    ] {
+        for rejected in [CanMatch, UnknownField, Malformed] {
+            let parsed = parse_tolerantly(query, &ParseContext::at(0), rejected);
+            let has_warning = parsed.ok().map(|(_, warning)| warning.is_some());
+            assert_eq!(
+                has_warning,
+                (severity < rejected).then_some(true),
+                "{query} {rejected:?}"
+            );
+        }
     }
 }
 
