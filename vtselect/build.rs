@@ -7,7 +7,7 @@ use std::error::Error;
 const FILTER_MESSAGES: [&str; 6] = ["Call", "Attribute", "Field", "Nested", "Scalar", "List"];
 
 /// 64-bit integer fields, which are encoded as strings in JSON.
-const INT64_FIELDS: [&str; 9] = [
+const INT64_FIELDS: [&str; 10] = [
     "rank",
     "startTimeUnixNano",
     "durationNanos",
@@ -17,6 +17,7 @@ const INT64_FIELDS: [&str; 9] = [
     "backendReads",
     "backendBytes",
     "timestamp_ms",
+    "QueryRangeResponse.step",
 ];
 
 /// Messages whose JSON omits all fields that have their default value.
@@ -52,7 +53,8 @@ const OMIT_DEFAULTS_FIELDS: [&str; 11] = [
 const SERDE_OVERRIDES: [(&str, &str); 12] = [
     ("traceID", "rename = \"traceID\""),
     ("spanID", "rename = \"spanID\""),
-    // Grafana rejects JSON with fields that were added after May 2025. In protobuf it ignores them.
+    // Except in range queries, Grafana rejects JSON with fields that were added after May 2025. In protobuf it ignores
+    // them.
     ("SearchMetrics.additionalMetrics", "skip_serializing"),
     ("MetadataMetrics.additionalMetrics", "skip_serializing"),
     ("QueryRangeResponse.status", "serialize_with = \"json::status\""),

@@ -305,6 +305,8 @@ async fn tags_and_their_values_are_suggested() {
     let path = "/api/v2/search/tags?scope=span&q=%7Bname%3D%22call+cart%22%7D%7Crate()%7Ctopk(5)";
     assert_eq!(get_json(&router, path).await["scopes"], cart_tags["scopes"]);
     assert_eq!(get_text(&router, "/api/v2/search/tags?scope=foo").await.0, 400);
+    let intrinsics = get_json(&router, "/api/v2/search/tags?scope=intrinsic&limit=1").await;
+    assert_eq!(intrinsics["scopes"][0]["tags"].as_array().unwrap().len(), 25);
     let value = |value_type: &str, value: &str| json!({"type": value_type, "value": value});
     for (path, expected) in [
         (".http.status_code", vec![value("int", "500")]),

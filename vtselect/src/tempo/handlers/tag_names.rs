@@ -86,8 +86,8 @@ pub(in crate::tempo) async fn list_tag_names_by_scope(
     }
     if is_requested(INTRINSIC_SCOPE) {
         let name = INTRINSIC_SCOPE.to_owned();
-        let tags = IntrinsicField::suggested_names().map(str::to_owned);
-        let tags = tags.take(limit).collect();
+        // The limit does not apply: editors offer only the intrinsics that are listed here.
+        let tags = IntrinsicField::suggested_names().map(str::to_owned).collect();
         response_scopes.push(SearchTagsV2Scope { name, tags });
     }
     let names = SearchTagsV2Response {

@@ -190,6 +190,7 @@ impl MetricsQueryResult {
             metrics: Some(TempoQueryProgress::complete(self.stats, self.partial).into()),
             status: status.into(),
             message,
+            step: self.intervals.step_nanos(),
         })
     }
 

@@ -188,6 +188,10 @@ impl MetricsIntervals {
     pub fn step_seconds(&self) -> f64 {
         self.step as f64 / SECOND as f64
     }
+
+    pub fn step_nanos(&self) -> u64 {
+        self.step
+    }
 }
 
 /// Returns the step for a request that specifies none: a round duration that gives about 240 intervals.

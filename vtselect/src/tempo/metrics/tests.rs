@@ -351,6 +351,9 @@ async fn responses_match_the_tempo_format() {
         (status, message.series.len(), message.series[0].samples.len()),
         (200, 2, 61)
     );
+    assert_eq!(message.step, SECOND);
+    let (_, body) = get_bytes(&router, "query_range", &params, "*/*").await;
+    assert_eq!(serde_json::from_slice::<Value>(&body).unwrap()["step"], "1000000000");
     let (status, body) = get_bytes(&router, "query", &params, "*/*").await;
     let response: Value = serde_json::from_slice(&body).unwrap();
     let label = |name: &str| json!([{"key": "name", "value": {"stringValue": name}}]);

@@ -160,6 +160,10 @@ async fn metrics_are_streamed_incrementally_without_duplicates() {
             .iter()
             .map(|response| response.metrics.as_ref().unwrap().completed_jobs);
         assert!(done.eq(1..=subrange_count), "{query}");
+        assert!(
+            responses.iter().all(|response| response.step == 60_000 * MILLI),
+            "{query}"
+        );
         let encoded: String = url::form_urlencoded::byte_serialize(query.as_bytes()).collect();
         let path =
             format!("/api/metrics/query_range?q={encoded}&start={start}&end={end}&step=1m&maxSeries={max_series}");
