@@ -16,10 +16,8 @@ use common_server::http::victoriatraces::{EXTRA_FIELDS, IGNORE_FIELDS, RouteGrou
 const MAX_ENTRIES: usize = 256;
 const RESOURCE_PREFIX: &str = "resource_attr:";
 const SPAN_PREFIX: &str = "span_attr:";
-/// Field numbers of `KeyValue` and `AnyValue`.
+/// Field number of `KeyValue.key`.
 const KEY: u32 = 1;
-const VALUE: u32 = 2;
-const STRING_VALUE: u32 = 1;
 
 /// Spans cannot be stored without these.
 const REQUIRED_FIELDS: [&str; 7] = [
@@ -245,12 +243,7 @@ impl Editor<'_> {
     fn add_attributes(&mut self, number: u32, prefix: &str) {
         for (name, value) in &self.edits.added {
             let Some(key) = name.strip_prefix(prefix) else { continue };
-            let attribute = self.out.open(number);
-            self.out.bytes(KEY, key.as_bytes());
-            let any_value = self.out.open(VALUE);
-            self.out.bytes(STRING_VALUE, value.as_bytes());
-            self.out.close(any_value);
-            self.out.close(attribute);
+            self.out.string_attribute(number, key, value.as_bytes());
         }
     }
 }

@@ -10,7 +10,7 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use axum::routing::get;
-use common_model::otlp::encode::{group_by_origin, protobuf};
+use common_model::otlp::encode::{group_by_origin, protobuf_for_export};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::scalar::TimeRole;
@@ -154,7 +154,7 @@ fn write_spans(out: &mut ResponseWriter, parts: &[ResultRowBatch]) -> Result<(),
             return Err(QueryError::unexpected());
         };
         for group in resource_groups(&group_by_origin(spans)) {
-            out.append(&protobuf(group.iter().copied()))?;
+            out.append(&protobuf_for_export(group.iter().copied()))?;
         }
     }
     Ok(())

@@ -16,6 +16,9 @@ pub mod weight;
 /// Attribute key of a resource that names its service.
 pub const SERVICE_NAME: &str = "service.name";
 
+/// Attribute key under which a span keeps `Span.type`. OpenTelemetry proposes it for formats that lack this field.
+pub const SPAN_TYPE_KEY: &str = "otel.span.type";
+
 /// `Span.SpanKind`. An open enumeration, so unknown values are preserved.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize)]
 pub struct SpanKind(pub i32);

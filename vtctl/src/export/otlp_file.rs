@@ -1,7 +1,7 @@
 //! Writes spans as lines of OTLP/JSON, the OpenTelemetry file format.
 
 use super::SpanFileWriter;
-use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
+use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf_for_export, resource_spans_json};
 use common_model::span::Span;
 use std::fs::File;
 use std::io::{self, Write};
@@ -26,7 +26,8 @@ impl SpanFileWriter for OtlpFileWriter {
 
 /// Writes the spans as one line, or as several if one would be too long. A span is never split.
 fn write_lines(out: &mut impl Write, spans: &[Span]) -> io::Result<()> {
-    let list = resource_spans_json(&protobuf(group_by_origin(spans)), OtlpJsonStyle::Otlp).map_err(io::Error::other)?;
+    let message = protobuf_for_export(group_by_origin(spans));
+    let list = resource_spans_json(&message, OtlpJsonStyle::Otlp).map_err(io::Error::other)?;
     let line = format!("{{\"resourceSpans\":{list}}}\n");
     if line.len() <= MAX_LINE_BYTES || spans.len() == 1 {
         return out.write_all(line.as_bytes());

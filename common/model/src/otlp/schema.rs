@@ -203,6 +203,7 @@ static SPAN: MessageSchema = message(&[
     field("droppedLinksCount", "dropped_links_count", 14, Uint32),
     field("status", "status", 15, Message(&STATUS)),
     field("flags", "flags", 16, Fixed32),
+    field("type", "type", 17, Text),
 ]);
 
 static SPAN_KINDS: [&str; 6] = [

@@ -3,6 +3,7 @@
 //! skipped. A repeated `value` within one attribute is not merged: the last one wins there too.
 
 use super::wire::{ProtobufError, ProtobufField, ProtobufReader};
+use crate::span::SPAN_TYPE_KEY;
 
 /// Maximum nesting depth of arrays and maps within a value. Deeper messages are rejected.
 pub const MAX_VALUE_DEPTH: usize = 64;
@@ -117,12 +118,13 @@ pub struct SpanRepeatedFields<'a> {
 }
 
 impl<'a> SpanView<'a> {
-    /// Reads a `Span`; `lists` is cleared first.
+    /// Reads a `Span`; `lists` is cleared first. Its type becomes the attribute [`SPAN_TYPE_KEY`].
     pub fn read(message: &'a [u8], lists: &mut SpanRepeatedFields<'a>) -> Result<Self, ProtobufError> {
         lists.attributes.clear();
         lists.events.clear();
         lists.links.clear();
         let mut span = Self::default();
+        let mut span_type = "";
         let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             match field.number {
@@ -142,8 +144,16 @@ impl<'a> SpanView<'a> {
                 14 => span.dropped_links_count = field.low32()?,
                 15 => span.read_status(field.bytes()?)?,
                 16 => span.flags = field.fixed32()?,
+                17 => span_type = field.text()?,
                 _ => {}
             }
+        }
+        if !span_type.is_empty() {
+            lists.attributes.retain(|attribute| attribute.key != SPAN_TYPE_KEY);
+            lists.attributes.push(AttrView {
+                key: SPAN_TYPE_KEY,
+                value: ValueView::Str(span_type),
+            });
         }
         Ok(span)
     }

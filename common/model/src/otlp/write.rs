@@ -90,6 +90,16 @@ impl MessageWriter {
         self.buf.extend_from_slice(&value.to_le_bytes());
     }
 
+    /// An OTLP `KeyValue` with a string value.
+    pub fn string_attribute(&mut self, field: u32, key: &str, value: &[u8]) {
+        let attribute = self.open(field);
+        self.bytes(1, key.as_bytes());
+        let any_value = self.open(2);
+        self.bytes(1, value);
+        self.close(any_value);
+        self.close(attribute);
+    }
+
     /// Appends already encoded bytes: complete fields, including their tags.
     pub fn raw(&mut self, fields: &[u8]) {
         self.buf.extend_from_slice(fields);

@@ -20,6 +20,8 @@ const MAX_UNCHECKED_ELEMENTS: usize = 16;
 
 /// Field number of `Span.attributes`.
 pub(super) const SPAN_ATTRIBUTES: u32 = 9;
+/// Field number of `Span.type`.
+pub(super) const SPAN_TYPE: u32 = 17;
 
 /// Checks individual spans, resources and scopes against the limits.
 pub(super) struct SpanChecker {
@@ -36,6 +38,8 @@ pub(super) struct ValidSpan {
     pub(super) start: UnixNanos,
     /// True if it has a weight attribute that must be removed.
     pub(super) has_weight: bool,
+    /// True if it has a type, which must become an attribute.
+    pub(super) has_type: bool,
 }
 
 impl SpanChecker {
@@ -105,6 +109,7 @@ impl SpanChecker {
         let mut span_id: &[u8] = &[];
         let mut parent: &[u8] = &[];
         let mut start = 0;
+        let mut has_type = false;
         let mut weights = 0;
         let mut last_weight: &[u8] = &[];
         let mut attributes = 0;
@@ -121,7 +126,7 @@ impl SpanChecker {
                 8 => drop(field.fixed64()?),
                 SPAN_ATTRIBUTES => {
                     self.check_attribute(&field, &mut attributes)?;
-                    if is_weight(field.bytes()?) {
+                    if has_key(field.bytes()?, WEIGHT_KEY) {
                         weights += 1;
                         last_weight = field.bytes()?;
                     }
@@ -130,9 +135,14 @@ impl SpanChecker {
                 13 => nested_elements += 1 + self.check_link(field.bytes()?)?,
                 15 => check_status(field.bytes()?)?,
                 16 => drop(field.fixed32()?),
+                SPAN_TYPE => {
+                    check_utf8(field.bytes()?)?;
+                    has_type |= !field.bytes()?.is_empty();
+                }
                 _ => {}
             }
         }
+        attributes += usize::from(has_type);
         self.check_attribute_count(attributes)?;
         let elements = attributes + nested_elements;
         if elements > MAX_UNCHECKED_ELEMENTS && elements * MIN_BYTES_PER_ELEMENT > message.len() {
@@ -143,6 +153,7 @@ impl SpanChecker {
         Ok(ValidSpan {
             start: UnixNanos(start),
             has_weight: weights > 0 && !(self.keeps_weights && weights == 1 && is_valid_weight(last_weight)),
+            has_type,
         })
     }
 
@@ -293,15 +304,15 @@ impl SpanChecker {
 /// One year in nanoseconds. A current timestamp in microseconds that is misread as nanoseconds is below this value.
 const NANOS_PER_YEAR: u64 = 365 * NANOS_PER_DAY;
 
-/// True if a span's `KeyValue` is the weight attribute.
+/// True if a `KeyValue` has the key `expected`.
 #[inline]
-pub(super) fn is_weight(attribute: &[u8]) -> bool {
+pub(super) fn has_key(attribute: &[u8], expected: &str) -> bool {
     if let Some((key, _)) = fast_path::key_value(attribute) {
-        return key == WEIGHT_KEY.as_bytes();
+        return key == expected.as_bytes();
     }
     let mut fields = ProtobufReader::new(attribute);
     let mut all_fields = std::iter::from_fn(|| fields.next_field().ok().flatten());
-    all_fields.any(|field| field.number == 1 && field.bytes().is_ok_and(|key| key == WEIGHT_KEY.as_bytes()))
+    all_fields.any(|field| field.number == 1 && field.bytes().is_ok_and(|key| key == expected.as_bytes()))
 }
 
 /// True if a `KeyValue` is a weight as downsampling writes it. Stores expect no other value under this key.

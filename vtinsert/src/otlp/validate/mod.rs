@@ -1,5 +1,6 @@
 //! Span validation for all protocols: a single pass over the bytes of an `ExportTraceServiceRequest`, without building
 //! a message tree. A valid message is passed on unchanged. Invalid spans are removed and counted, and the rest is kept.
+//! A span's type becomes an attribute here, so that masking and storage need not know the field.
 //!
 //! Intentional differences from a protobuf library (prost): unknown groups are skipped even if they use the number of a
 //! known field; nested messages that this OTLP version does not define are not inspected; and values may nest up to
@@ -38,7 +39,7 @@ pub struct SpanLimits {
 /// A message with its invalid spans removed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ValidatedRequest {
-    /// The message, containing only valid spans. Identical to the input if nothing had to be removed.
+    /// The message, containing only valid spans. Identical to the input if nothing had to be changed.
     pub otlp: Bytes,
     /// Number of spans in `otlp`.
     pub spans: u64,
@@ -76,6 +77,7 @@ struct ValidationSummary {
     /// True if anything must be removed, even if it is only a resource or scope without spans.
     needs_rebuild: bool,
     had_weights: bool,
+    has_types: bool,
     has_legacy_spans: bool,
 }
 
@@ -133,7 +135,9 @@ impl RequestValidator {
             }
         }
         let otlp = if summary.needs_rebuild {
-            Bytes::from(rewrite::rebuild(&checker, &body)?)
+            Bytes::from(rewrite::rebuild(Some(&checker), &body)?)
+        } else if summary.has_types {
+            Bytes::from(rewrite::rebuild(None, &body)?)
         } else {
             body
         };
@@ -198,11 +202,16 @@ impl SpanChecker {
                 continue;
             }
             match self.check_span(item.bytes()?) {
-                Ok(ValidSpan { start, has_weight }) => {
+                Ok(ValidSpan {
+                    start,
+                    has_weight,
+                    has_type,
+                }) => {
                     summary.spans += 1;
                     if summary.days.last() != Some(&start.day()) {
                         summary.days.push(start.day());
                     }
+                    summary.has_types |= has_type;
                     summary.had_weights |= has_weight;
                     summary.needs_rebuild |= has_weight;
                 }

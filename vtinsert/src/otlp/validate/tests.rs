@@ -282,3 +282,31 @@ fn an_import_keeps_only_a_single_valid_weight() {
         assert_eq!(validated(&invalid), with(b""));
     }
 }
+
+#[test]
+fn span_type_becomes_an_attribute() {
+    let limits = SpanLimits {
+        max_key_length: 100,
+        ..LIMITS
+    };
+    let validated = |spans: &[Vec<u8>]| {
+        let validator = RequestValidator::new(limits, TimeRange::ALL);
+        validator.validate(request(b"", b"", spans).into()).unwrap().otlp
+    };
+    let as_attribute = |value: &[u8]| wrap(9, &attribute(b"otel.span.type", &wrap(1, value)));
+    let as_field = wrap(17, b"rpc.client");
+    let untyped = valid_span(&as_attribute(b"kept"));
+    let expected = request(b"", b"", &[valid_span(&as_attribute(b"rpc.client")), untyped.clone()]);
+    let invalid = span_with(&[], &[2; 8], NOW, b"");
+    for fields in [as_field.clone(), [as_field, as_attribute(b"replaced")].concat()] {
+        assert_eq!(validated(&[valid_span(&fields), untyped.clone()]), expected);
+        assert_eq!(
+            validated(&[valid_span(&fields), invalid.clone(), untyped.clone()]),
+            expected
+        );
+    }
+    assert_eq!(
+        rejection_reason(valid_span(&wrap(17, b"\xff"))),
+        Some(SpanRejectReason::NotUtf8)
+    );
+}

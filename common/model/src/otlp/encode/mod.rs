@@ -11,4 +11,4 @@ pub mod protobuf;
 mod tests;
 
 pub use json::{OtlpJsonStyle, resource_spans_json};
-pub use protobuf::{group_by_origin, protobuf};
+pub use protobuf::{group_by_origin, protobuf, protobuf_for_export};

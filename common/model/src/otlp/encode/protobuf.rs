@@ -1,13 +1,33 @@
 //! Encodes spans as OTLP protobuf.
 
 use crate::otlp::write::MessageWriter;
-use crate::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanLink};
+use crate::span::{InstrumentationScope, Resource, SPAN_TYPE_KEY, Span, SpanEvent, SpanLink};
 use crate::value::{AttrValue, Attribute};
 use std::sync::Arc;
 
 /// Encodes the spans in order as a `TracesData` message. Adjacent spans with the same resource or scope share one copy
 /// of it; use [`group_by_origin`] to make them adjacent.
 pub fn protobuf<'s>(spans: impl IntoIterator<Item = &'s Span>) -> Vec<u8> {
+    encode(spans, |_| "")
+}
+
+/// Like [`protobuf`], but also restores `Span.type` from its attribute. The attribute stays, because readers from before
+/// OTLP 1.12 drop the field.
+pub fn protobuf_for_export<'s>(spans: impl IntoIterator<Item = &'s Span>) -> Vec<u8> {
+    encode(spans, stored_type)
+}
+
+fn stored_type(span: &Span) -> &str {
+    let attribute = span
+        .attributes
+        .iter()
+        .find(|attribute| &*attribute.key == SPAN_TYPE_KEY);
+    attribute
+        .and_then(|attribute| attribute.value.as_str())
+        .unwrap_or_default()
+}
+
+fn encode<'s>(spans: impl IntoIterator<Item = &'s Span>, type_of: fn(&Span) -> &str) -> Vec<u8> {
     let mut out = MessageWriter::default();
     let mut spans = spans.into_iter().peekable();
     while let Some(first) = spans.peek().copied() {
@@ -16,11 +36,11 @@ pub fn protobuf<'s>(spans: impl IntoIterator<Item = &'s Span>) -> Vec<u8> {
         while let Some(next) = spans.next_if(|span| same(&span.resource, &first.resource)) {
             let scope_spans = out.open(2);
             write_scope(&mut out, &next.scope);
-            write_span(&mut out, next);
+            write_span(&mut out, next, type_of(next));
             let has_same_origin =
                 |span: &&Span| same(&span.resource, &first.resource) && same(&span.scope, &next.scope);
             while let Some(span) = spans.next_if(has_same_origin) {
-                write_span(&mut out, span);
+                write_span(&mut out, span, type_of(span));
             }
             out.close(scope_spans);
         }
@@ -75,7 +95,7 @@ fn write_scope(out: &mut MessageWriter, scope: &InstrumentationScope) {
     write_string(out, 3, &scope.schema_url);
 }
 
-fn write_span(out: &mut MessageWriter, span: &Span) {
+fn write_span(out: &mut MessageWriter, span: &Span, span_type: &str) {
     let open = out.open(2);
     out.bytes(1, &span.trace_id.0);
     out.bytes(2, &span.span_id.0);
@@ -102,6 +122,7 @@ fn write_span(out: &mut MessageWriter, span: &Span) {
     if span.flags != 0 {
         out.fixed32(16, span.flags);
     }
+    write_string(out, 17, span_type);
     out.close(open);
 }
 

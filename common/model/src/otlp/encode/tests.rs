@@ -176,3 +176,18 @@ fn json_style_determines_the_format_of_ids_and_enums() {
     );
     assert!(resource_spans_json(b"\x0a\xff", OtlpJsonStyle::Otlp).is_err());
 }
+
+#[test]
+fn span_type_becomes_an_attribute_and_is_restored_in_exports() {
+    let read = |text: &str| {
+        let converted = otlp_json::to_protobuf(text.as_bytes()).unwrap();
+        assert!(converted.skipped.is_empty(), "{}", converted.skipped);
+        decode::spans(&converted.otlp).unwrap()
+    };
+    let spans = read(r#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"name":"a","type":"rpc.client"}]}]}]}"#);
+    assert_eq!(spans[0].attributes, [Attribute::new("otel.span.type", "rpc.client")]);
+
+    let exported = resource_spans_json(&protobuf_for_export(&spans), OtlpJsonStyle::Otlp).unwrap();
+    assert!(exported.contains(r#""type":"rpc.client""#), "{exported}");
+    assert_eq!(read(&format!("{{\"resourceSpans\":{exported}}}")), spans);
+}
