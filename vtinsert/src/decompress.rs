@@ -26,6 +26,11 @@ const SNAPPY_STREAM_MAGIC: &[u8] = b"\xff\x06\x00\x00sNaPpY";
 /// Initial buffer size for a body that does not declare its decompressed size.
 const INITIAL_BUFFER_BYTES: usize = 256 << 10;
 
+/// HTTP clients may always use a window of this size (RFC 9659).
+const MIN_ZSTD_WINDOW_BYTES: usize = 8 << 20;
+/// The default limit of zstd decoders.
+const MAX_ZSTD_WINDOW_BYTES: usize = 128 << 20;
+
 impl ContentEncoding {
     /// Parses a header value. An absent or empty value means [`Self::Identity`]. Also accepts the names from the
     /// OpenTelemetry Collector's configuration, which it sends verbatim.
@@ -99,12 +104,7 @@ impl ContentEncoding {
         match encoding {
             Self::Identity => Ok(body),
             Self::Gzip => decompressor.read(flate2::bufread::MultiGzDecoder::new(&*body), gzip_size(&body)),
-            Self::Zstd => {
-                let size = zstd::zstd_safe::get_frame_content_size(&body).ok().flatten();
-                let decoder =
-                    zstd::stream::read::Decoder::with_buffer(&*body).map_err(|error| decompressor.corrupt(error))?;
-                decompressor.read(decoder, size)
-            }
+            Self::Zstd => decompressor.read_zstd(&body),
             Self::Snappy if body.starts_with(SNAPPY_STREAM_MAGIC) => {
                 decompressor.read(snap::read::FrameDecoder::new(&*body), None)
             }
@@ -150,6 +150,20 @@ impl BoundedDecompressor<'_> {
             }
             capacity = capacity.saturating_mul(2).max(INITIAL_BUFFER_BYTES).min(max_capacity);
         }
+    }
+
+    /// The decoder allocates the window that a frame declares, so the size limit also bounds the window.
+    fn read_zstd(&mut self, body: &[u8]) -> Result<Bytes, InsertError> {
+        let size = zstd::zstd_safe::get_frame_content_size(body).ok().flatten();
+        if size.is_some_and(|size| size > self.limit as u64) {
+            return Err(self.too_large());
+        }
+        let window = self.limit.clamp(MIN_ZSTD_WINDOW_BYTES, MAX_ZSTD_WINDOW_BYTES);
+        let mut decoder = zstd::stream::read::Decoder::with_buffer(body).map_err(|error| self.corrupt(error))?;
+        decoder
+            .window_log_max(window.next_power_of_two().ilog2())
+            .map_err(|error| self.corrupt(error))?;
+        self.read(decoder, size)
     }
 
     fn read_snappy_block(&mut self, body: &[u8]) -> Result<Bytes, InsertError> {
@@ -323,6 +337,18 @@ mod tests {
                 "{name}: {result:?}"
             );
         }
+    }
+
+    #[test]
+    fn zstd_window_is_bounded_by_the_size_limit() {
+        let is_accepted = |window_log: u8, limit: usize| {
+            // A frame without a content size, whose only block is the raw byte `x`.
+            let frame = vec![0x28, 0xb5, 0x2f, 0xfd, 0, (window_log - 10) << 3, 9, 0, 0, b'x'];
+            let decoded = ContentEncoding::Zstd.decompress(frame.into(), limit, &mut memory(1 << 20));
+            decoded.is_ok()
+        };
+        assert!(is_accepted(23, 1_000) && !is_accepted(24, 1_000));
+        assert!(is_accepted(26, 64 << 20) && !is_accepted(27, 64 << 20));
     }
 
     #[test]

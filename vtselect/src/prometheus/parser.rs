@@ -20,6 +20,9 @@ const MAX_DURATION_DIGITS: usize = 18;
 /// Operators that are written as keywords.
 const KEYWORD_OPERATORS: [&str; 4] = ["and", "or", "unless", "atan2"];
 
+/// Experimental modifiers of Prometheus, which Grafana's editor offers and the parser does not know.
+const RANGE_MODIFIERS: [&str; 2] = ["anchored", "smoothed"];
+
 /// The parser recurses for each escape in a string literal and for each comment. This stack suffices for a query of
 /// maximum length that consists only of these.
 const PARSER_STACK_BYTES: usize = 32 << 20;
@@ -47,6 +50,11 @@ pub(super) fn parse_query(text: &str) -> Result<Expr, PromApiError> {
     }
     let parsed = with_large_stack(|| parse(text))?;
     parsed.map_err(|error| {
+        if let Some(modifier) = find_range_modifier(&stripped) {
+            return PromApiError::bad_request(format!(
+                "the modifier `{modifier}` is not supported, so remove it: {text}"
+            ));
+        }
         let hint = QueryLanguage::PromQl.hint_for(text);
         let hint = hint.map_or_else(String::new, |hint| format!("; {hint}"));
         PromApiError::bad_request(format!("{error}: {text}{hint}"))
@@ -112,6 +120,25 @@ fn count_brackets_and_operators(stripped: &str) -> usize {
             .count()
 }
 
+fn is_name_char(char: char) -> bool {
+    char.is_ascii_alphanumeric() || "_:".contains(char)
+}
+
+/// Returns a modifier that follows a selector. Elsewhere, the same word is a name.
+fn find_range_modifier(stripped: &str) -> Option<&'static str> {
+    RANGE_MODIFIERS.into_iter().find(|modifier| {
+        stripped.match_indices(*modifier).any(|(start, _)| {
+            let before = &stripped[..start];
+            let after = &stripped[start + modifier.len()..];
+            let is_word = !before.ends_with(is_name_char) && !after.starts_with(is_name_char);
+            is_word
+                && before
+                    .trim_end()
+                    .ends_with(|char: char| is_name_char(char) || "]}".contains(char))
+        })
+    })
+}
+
 /// True if a range, step or offset is a plain number that may overflow a duration.
 fn has_oversized_duration(stripped: &str) -> bool {
     let stripped = stripped.to_ascii_lowercase().replace("offset", "[");
@@ -126,7 +153,6 @@ fn has_oversized_duration(stripped: &str) -> bool {
 
 /// True if an offset is `Inf` or `NaN`, on which the parser panics. It rejects these words in ranges and steps.
 fn has_non_finite_offset(stripped: &str) -> bool {
-    let is_name_char = |char: char| char.is_ascii_alphanumeric() || "_:".contains(char);
     let stripped = stripped.to_ascii_lowercase();
     stripped.match_indices("offset").any(|(start, keyword)| {
         let rest = &stripped[start + keyword.len()..];
@@ -147,4 +173,17 @@ fn with_large_stack<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, PromA
             .join()
             .map_err(|_| PromApiError::bad_request("cannot parse the query"))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn error_names_an_unsupported_range_modifier() {
+        let error = |query: &str| format!("{:?}", parse_query(query).unwrap_err());
+        assert!(error("rate(calls_total[5m] anchored)").contains("the modifier `anchored`"));
+        assert!(error("calls_total smoothed").contains("the modifier `smoothed`"));
+        assert!(!error(r#"rate(calls_total{anchored="a smoothed"}[5m]"#).contains("the modifier"));
+    }
 }
