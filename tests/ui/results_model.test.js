@@ -17,6 +17,17 @@ test('a caveat is worded by its reason, and an unknown reason keeps its message'
   );
 });
 
+test('a warning is decoded, and a percent sign of its own stays', () => {
+  const headers = new Headers({ 'X-Query-Warning': 'Z%C3%BCrich has 10% of /a%2520b' });
+  assert.equal(readCaveats(headers)[0]?.detail, 'Zürich has 10% of /a%20b');
+});
+
+test('CSV has no formula after a cell break or after characters that spreadsheets skip', () => {
+  const cell = (/** @type {string} */ a) => toCsv([{ a }]).slice('a\r\n'.length, -'\r\n'.length);
+  assert.equal(cell('a;=1+1\t@b\n-2'), `"a;'=1+1\t'@b\n-2"`);
+  assert.deepEqual(['＝1', '\u0001=1', '+49', '-1e-3'].map(cell), ["'＝1", "'\u0001=1", "'+49", '-1e-3']);
+});
+
 test('CSV has the columns of all rows, quotes separators and contains no formulas', () => {
   assert.equal(toCsv([{ a: 'x,"y"\nz', b: -1 }, { c: '=SUM(A1)' }]), `a,b,c\r\n"x,""y""\nz",-1,\r\n,,'=SUM(A1)\r\n`);
 });

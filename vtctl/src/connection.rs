@@ -22,6 +22,7 @@ use http_body_util::{BodyExt, Limited};
 use hyper::Response;
 use hyper::body::Bytes;
 use parking_lot::Mutex;
+use percent_encoding::percent_decode;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use reqwest::{Body, Method, Request};
 use std::convert::Infallible;
@@ -426,7 +427,8 @@ async fn read_response(response: Response<Body>) -> Result<HttpReply, BoxedTrans
     let code = ErrorCode::from_headers(response.headers());
     let is_html = media_type(response.headers()) == "text/html";
     let header = |name| response.headers().get(name);
-    let warning = header("x-query-warning").and_then(|text| Some(text.to_str().ok()?.to_owned()));
+    let warning =
+        header("x-query-warning").map(|text| percent_decode(text.as_bytes()).decode_utf8_lossy().into_owned());
     let admin_challenge = header(ADMIN_TOKEN_FILE_HEADER)
         .zip(header(ADMIN_CHALLENGE_HEADER))
         .and_then(|(file, challenge)| {

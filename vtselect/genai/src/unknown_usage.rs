@@ -29,8 +29,7 @@ pub fn unknown_usage_plan(plan: &mut QueryPlan) -> Option<QueryPlan> {
 }
 
 pub fn unknown_usage_warning(groups: &AggregateGroups) -> Option<String> {
-    // The warning must be valid in an HTTP header.
-    let quote = |key: &str| format!("\"{}\"", key.escape_default());
+    let quote = |key: &str| format!("{key:?}");
     let keys = (0..groups.len()).filter_map(|group| Some(quote(&groups.key(group).next()?.text())));
     let keys: Vec<String> = BTreeSet::from_iter(keys).into_iter().take(MAX_NAMED_KEYS).collect();
     (!keys.is_empty()).then(|| {

@@ -59,6 +59,12 @@ export function allowPartial(allowed) {
 /** Why the latest partial response was partial. */
 export const partialReason = () => lastPartialReason || 'some of the stored spans cannot be read';
 
+/** Decodes the message in a caveat header, where a percent sign may also stand for itself. @param {Headers} headers @param {string} name */
+export function headerText(headers, name) {
+  const toBytes = (/** @type {string} */ run) => Uint8Array.from(run.split('%').slice(1), (digits) => parseInt(digits, 16));
+  return (headers.get(name) ?? '').replace(/(%[\da-f]{2})+/gi, (run) => new TextDecoder('utf-8', { ignoreBOM: true }).decode(toBytes(run)));
+}
+
 /** Endpoints that cover only this deployment, and reject lists of tenants and members. */
 const LOCAL_PATHS = /^(archive|federation|retention|usage|ui\/status)\b/;
 /** Endpoints that cover all tenants, and reject a request that names one. */
@@ -113,7 +119,7 @@ export async function apiFetch(path, params = {}, options = {}) {
   const { signal, auxiliary } = options;
   const message = response.ok ? '' : await failureMessage(response);
   if (signal && !auxiliary) void import('./caveats.js').then((module) => module.trackCaveats(response, message, signal));
-  if (isPartial(response)) lastPartialReason = response.headers.get('X-Partial-Reason') ?? '';
+  if (isPartial(response)) lastPartialReason = headerText(response.headers, 'X-Partial-Reason');
   if (response.ok) return rejectWebPage(response);
   if (response.status === 401 && signIn && !options.background) {
     await signIn();

@@ -1,5 +1,7 @@
 // The caveats of the responses on screen, and their wording.
 
+import { headerText } from './api.js';
+
 /**
  * @typedef {object} Caveat
  * @property {string} title
@@ -28,8 +30,8 @@ const OTHER_REASONS = ['partial', 'sampled', 'downsampled', 'sampling_weights', 
 /** @param {Headers} headers @returns {Caveat[]} */
 export function readCaveats(headers) {
   const reasons = headers.get('X-Query-Caveats')?.split(/,\s*/) ?? [];
-  const warning = headers.get('X-Query-Warning');
-  const samplingWarning = headers.get('X-Sampling-Warning');
+  const warning = headerText(headers, 'X-Query-Warning');
+  const samplingWarning = headerText(headers, 'X-Sampling-Warning');
   // The most serious reason comes first.
   const reason = reasons.find((name) => !OTHER_REASONS.includes(name));
   const hasLongSpans = reasons.includes('long_spans');
@@ -70,7 +72,7 @@ export function onCaveats(callback) {
 
 /** @param {Response} response @param {string} errorMessage @param {AbortSignal} signal */
 export function trackCaveats({ ok, status, headers }, errorMessage, signal) {
-  const cause = status === 502 ? errorMessage : (headers.get('X-Partial-Reason') ?? '');
+  const cause = status === 502 ? errorMessage : headerText(headers, 'X-Partial-Reason');
   const caveats = [...missingMembers(cause), ...(ok ? readCaveats(headers) : [])];
   if (signal.aborted || caveats.length === 0) return;
   const earlier = shown.get(signal);

@@ -33,9 +33,19 @@ export function toCsv(rows) {
   return lines.map((cells) => `${cells.map(csvCell).join(',')}\r\n`).join('');
 }
 
-/** @param {string} value */
+/**
+ * Span data is untrusted, so formulas get an apostrophe, by the same rule as in the server's CSV. A spreadsheet that expects another
+ * separator does not recognize the quotes, so a formula may also start after a semicolon, a tab or a line break.
+ * @param {string} value
+ */
 function csvCell(value) {
-  // Span data is untrusted, and a spreadsheet would run such a value as a formula.
-  const text = /^\s*[=+@-]/.test(value) && Number.isNaN(Number(value)) ? `'${value}` : value;
+  const parts = value.split(/(?<=[;\t\r\n])/);
+  const text = parts.map((part) => (looksLikeFormula(part) ? `'${part}` : part)).join('');
   return /[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+}
+
+/** Some spreadsheets skip leading spaces, quotes and control characters, or accept full-width signs. @param {string} text */
+function looksLikeFormula(text) {
+  const isNegativeNumber = /^-[\d.e+-]+$/i.test(text) && Number.isFinite(Number(text));
+  return /^[\s\p{Cc}"]*[=+@＝＋－＠-]/u.test(text) && !isNegativeNumber;
 }

@@ -9,6 +9,7 @@ use axum::response::Response;
 use common_plan::contract::{CaveatReason, QueryCaveats};
 use common_server::tenancy::IgnoredTenantName;
 use std::cell::RefCell;
+use std::fmt::Write as _;
 
 /// With this request header, a client declares that it displays the response headers below.
 const ACCEPT_CAVEATS_HEADER: HeaderName = HeaderName::from_static("x-accept-caveats");
@@ -25,7 +26,7 @@ const TRUE: HeaderValue = HeaderValue::from_static("true");
 const IGNORED_NAME_WARNING: &str = "the tenant name is ignored, because no spans were sent under a name: names and \
     lists of them need --tenant.config, and ids belong in AccountID and ProjectID, as in AccountID: 1|2";
 
-/// Proxies reject responses with large headers.
+/// Proxies reject responses with large headers, so a text is cut after the character that reaches this length.
 const MAX_HEADER_BYTES: usize = 1_000;
 
 tokio::task_local! {
@@ -116,13 +117,29 @@ fn to_headers(caveats: &QueryCaveats) -> HeaderMap {
     headers
 }
 
-/// Returns `None` for an empty text. Messages may quote the query or the spans, so they can contain any character.
+/// Returns `None` for an empty text. Messages may quote the query or the spans, so all but printable ASCII is
+/// percent-encoded. A percent sign is encoded only where a decoder would misread it, which keeps `10%` readable.
 fn to_header_value(text: &str) -> Option<HeaderValue> {
-    let printable = text.chars().map(|c| if c.is_ascii_graphic() { c } else { ' ' });
-    let printable = String::from_iter(printable.take(MAX_HEADER_BYTES));
-    HeaderValue::try_from(printable.trim())
-        .ok()
-        .filter(|value| !value.is_empty())
+    let text = text.trim_matches(' ');
+    let mut encoded = String::new();
+    for (index, character) in text.char_indices() {
+        if encoded.len() >= MAX_HEADER_BYTES {
+            encoded.push_str("...");
+            break;
+        }
+        let is_plain = match text.as_bytes().get(index..) {
+            Some([b'%', high, low, ..]) => !(high.is_ascii_hexdigit() && low.is_ascii_hexdigit()),
+            _ => matches!(character, ' '..='~'),
+        };
+        if is_plain {
+            encoded.push(character);
+        } else {
+            for byte in character.encode_utf8(&mut [0; 4]).bytes() {
+                _ = write!(encoded, "%{byte:02X}");
+            }
+        }
+    }
+    HeaderValue::try_from(encoded).ok().filter(|value| !value.is_empty())
 }
 
 #[cfg(test)]
@@ -135,10 +152,18 @@ mod tests {
         assert!(to_headers(&caveats).is_empty());
         caveats.add(CaveatReason::NoEffect, "a\r\nSet-Cookie: b");
         caveats.add(CaveatReason::LimitReached, "cut");
-        assert_eq!(to_headers(&caveats)[QUERY_WARNING_HEADER], "cut; a  Set-Cookie: b");
+        assert_eq!(to_headers(&caveats)[QUERY_WARNING_HEADER], "cut; a%0D%0ASet-Cookie: b");
         caveats.add(CaveatReason::NoEffect, &"x".repeat(5_000));
         let headers = to_headers(&caveats);
-        assert_eq!(headers[QUERY_WARNING_HEADER].len(), MAX_HEADER_BYTES);
+        assert_eq!(headers[QUERY_WARNING_HEADER].len(), MAX_HEADER_BYTES + "...".len());
         assert_eq!(headers[CAVEATS_HEADER], "limit_reached, no_effect");
+    }
+
+    #[test]
+    fn encoding_loses_nothing_and_keeps_ascii_readable() {
+        let encoded = |text: &str| to_header_value(text).unwrap();
+        assert_eq!(encoded(r#"{ .city = "Zürich" }"#), r#"{ .city = "Z%C3%BCrich" }"#);
+        assert_eq!(encoded("10% of /a%20b, 5%"), "10% of /a%2520b, 5%");
+        assert!(encoded(&"語".repeat(500)).as_bytes().ends_with(b"%E8%AA%9E..."));
     }
 }

@@ -173,9 +173,9 @@ fn is_one_of(value: &str, spellings: &[&str]) -> bool {
     spellings.iter().any(|spelling| value.eq_ignore_ascii_case(spelling))
 }
 
-fn quote_for_header(value: &str) -> String {
+fn quote_start(value: &str) -> String {
     let start: String = value.chars().take(MAX_QUOTED_CHARS).collect();
-    format!("\"{}\"", start.escape_default())
+    format!("{start:?}")
 }
 
 async fn read_form(body: Body) -> Result<String, LogsqlApiError> {
@@ -296,7 +296,7 @@ impl LogsqlArgs {
     pub(super) fn switch_warning(&self) -> Option<String> {
         let is_unknown = |value: &&str| !is_one_of(value, &ON) && !is_one_of(value, &OFF);
         SWITCHES.into_iter().find_map(|name| {
-            let value = quote_for_header(self.get(name).filter(is_unknown)?);
+            let value = quote_start(self.get(name).filter(is_unknown)?);
             Some(format!("{name}={value} is read as true: expected true or false"))
         })
     }
@@ -304,7 +304,7 @@ impl LogsqlArgs {
     /// Returns the warning for a response in JSON lines, if `format` asks for something else.
     pub(super) fn format_warning(&self) -> Option<String> {
         let is_json = |format: &&str| is_one_of(format, &["json", "jsonl", "ndjson"]);
-        let format = quote_for_header(self.get("format").filter(|format| !is_json(format))?);
+        let format = quote_start(self.get("format").filter(|format| !is_json(format))?);
         Some(format!(
             "format={format} is ignored, and the response has JSON lines: the only other format is csv"
         ))

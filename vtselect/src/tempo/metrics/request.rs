@@ -151,10 +151,7 @@ fn misspelled_hint_warning(hints: &[TraceQlHint]) -> Option<String> {
     let mut unknown = hints.iter().filter(|hint| !HINTS.contains(&hint.name.as_str()));
     unknown.find_map(|hint| {
         let known = closest_match(&hint.name, HINTS)?;
-        Some(format!(
-            "the hint {} is ignored: did you mean {known}?",
-            hint.name.escape_default()
-        ))
+        Some(format!("the hint {} is ignored: did you mean {known}?", hint.name))
     })
 }
 
