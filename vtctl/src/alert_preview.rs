@@ -1,5 +1,6 @@
 //! `vtctl preview-alerts`: lists the alerts that the notifier would have sent in a past time range.
 
+use super::escaped_output::write_warning;
 use super::requests::query_string;
 use super::table::format_table;
 use super::tenant::TenantRef;
@@ -142,7 +143,7 @@ impl AlertPreview {
                 totals.critical, totals.other, totals.steps
             )?;
             if let Some(warning) = &totals.warning {
-                writeln!(out, "Warning: {warning}.")?;
+                write_warning(out, warning)?;
             }
         }
         Ok(())
@@ -170,12 +171,8 @@ impl ListedAlert {
     }
 }
 
-/// Values come from spans, and must neither start a row nor control the terminal.
 fn cell(values: &BTreeMap<String, String>, name: &str) -> String {
-    values
-        .get(name)
-        .map(|value| value.replace(char::is_control, " "))
-        .unwrap_or_default()
+    values.get(name).cloned().unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use super::bucket::{self, BucketAction};
 use super::commands::{self, CliArguments, CliCommand, QueryAction, SnapshotAction, TransferAction};
 use super::connection::NodeHttpClient;
-use super::escaped_output::{EscapedOutput, print_status};
+use super::escaped_output::{escape_line, print_status};
 use super::mask::{self, MaskAction};
 use super::routing::{self, NodeApi};
 use super::snapshots::{self, SnapshotOperation};
@@ -285,7 +285,10 @@ async fn fetch_status(client: &NodeHttpClient, arguments: &CliArguments) -> Resu
     };
     for member in &members {
         if let Some(error) = &member.error {
-            print_status(&format!("Warning: member {} cannot be read: {error}", member.name));
+            print_status(&escape_line(&format!(
+                "Warning: member {} cannot be read: {error}",
+                member.name
+            )));
         }
     }
     Ok(federation::add_to_status(&storage, &members)?)
@@ -365,8 +368,7 @@ fn show_verdict(body: &str, json: bool, out: &mut impl Write) -> Result<(), CliE
     let printed = if json {
         print(body, true, out)
     } else {
-        // Reasons quote spans, so they are escaped in the log of a pipeline too.
-        summary.print(&mut EscapedOutput(out)).map_err(CliError::Io)
+        summary.print(out).map_err(CliError::Io)
     };
     match summary.exit_status() {
         0 => printed,

@@ -285,7 +285,7 @@ impl<'a> MaskTrial<'a> {
                         .get(rule_index)
                         .map(|rule| rule.name.clone())
                         .unwrap_or_default(),
-                    attribute: printable(change.name.chars()),
+                    attribute: change.name.to_string(),
                     found: 0,
                     trace_id: span.trace_id.to_string(),
                     example: example(change, self.shows_unmasked),
@@ -339,15 +339,10 @@ fn example(change: &MaskChange, unmasked: bool) -> String {
     let common_prefix = change.before.chars().zip(after.chars()).take_while(|(a, b)| a == b);
     let skipped = common_prefix.count().saturating_sub(EXAMPLE_CONTEXT_CHARS);
     let dots = |is_cut: bool| if is_cut { "…" } else { "" };
-    let part = printable(value.chars().skip(skipped).take(EXAMPLE_MAX_CHARS));
+    let part = String::from_iter(value.chars().skip(skipped).take(EXAMPLE_MAX_CHARS));
     format!(
         "{}{part}{}",
         dots(skipped > 0),
         dots(value.chars().count() > skipped + EXAMPLE_MAX_CHARS)
     )
-}
-
-/// Replaces control characters, which a terminal would interpret as commands or line breaks.
-fn printable(text: impl Iterator<Item = char>) -> String {
-    text.map(|it| if it.is_control() { ' ' } else { it }).collect()
 }

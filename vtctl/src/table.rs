@@ -1,6 +1,7 @@
 //! Renders a JSON response as human-readable text: fields become lines, and lists of records become tables. The order
 //! of fields does not depend on their values. Does no I/O.
 
+use super::escaped_output::escape_line;
 use super::fields::{format_value, label, rank};
 use common_plan::query::natural_order::compare_natural;
 use indexmap::{IndexMap, IndexSet};
@@ -208,8 +209,10 @@ pub(crate) fn format_table(rows: &[Vec<String>]) -> String {
     out
 }
 
-/// Pads each column to its widest cell, with two spaces between columns.
+/// Pads each column to its widest cell, with two spaces between columns. Cells are escaped, so each row is one line.
 pub(crate) fn render_rows(out: &mut String, rows: &[Vec<String>], indent: &str) {
+    let escape_row = |row: &Vec<String>| Vec::from_iter(row.iter().map(|cell| escape_line(cell)));
+    let rows: Vec<Vec<String>> = rows.iter().map(escape_row).collect();
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |column: usize| {
         rows.iter()
@@ -217,7 +220,7 @@ pub(crate) fn render_rows(out: &mut String, rows: &[Vec<String>], indent: &str) 
             .max()
     };
     let widths: Vec<usize> = (0..columns).map(|column| width(column).unwrap_or(0)).collect();
-    for row in rows {
+    for row in &rows {
         let mut text = indent.to_owned();
         for (cell, width) in row.iter().zip(&widths) {
             let cell = if cell.is_empty() { MISSING_VALUE } else { cell };
@@ -260,6 +263,11 @@ nodes
   -      longer  -     2.5
 ";
         assert_eq!(rendered(json), expected);
+    }
+
+    #[test]
+    fn a_cell_cannot_start_a_row() {
+        assert_eq!(rendered(r#"[{"id":"a\nb"}]"#), "id\na\\nb\n");
     }
 
     #[test]

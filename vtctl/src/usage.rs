@@ -1,5 +1,6 @@
 //! `vtctl usage`: gets the storage usage from a vtselect or a vtsingle, and prints it as tables.
 
+use super::escaped_output::escape_line;
 use super::requests::query_string;
 use super::table::format_table;
 use super::tenant::TenantRef;
@@ -81,19 +82,22 @@ pub(crate) fn render(report: &UsageResponse) -> String {
     if report.partial {
         tables.push("A storage node did not respond, so its data is not included.\n".to_owned());
     }
-    tables.extend(report.warnings.iter().map(|warning| format!("Warning: {warning}\n")));
+    tables.extend(
+        report
+            .warnings
+            .iter()
+            .map(|warning| format!("Warning: {}\n", escape_line(warning))),
+    );
     tables.join("\n")
 }
 
 fn row_label(key: &UsageRowKey) -> String {
-    let label = match (key.value.as_str(), key.level.as_deref(), &key.name) {
+    match (key.value.as_str(), key.level.as_deref(), &key.name) {
         ("", ..) => "(none)".to_owned(),
         (value, Some(level @ ("event" | "link")), _) => format!("{value} (of {level}s)"),
         (value, _, Some(name)) => format!("{value} {name}"),
         (value, ..) => value.to_owned(),
-    };
-    // These strings come from span senders. Replace control characters, which a terminal would interpret.
-    label.chars().map(|c| if c.is_control() { '�' } else { c }).collect()
+    }
 }
 
 fn figures_table(name: &str, rows: &[LabeledFigures<'_>], total: &UsageFigures, currency: Option<&str>) -> String {
@@ -181,13 +185,13 @@ mod tests {
             "rows":[{"value":"a\u001b[2J","level":"event","bytes":3000000000,"monthly_cost":0.3,"steps":{"bytes":[1500]}}],
             "others":{"rows":2,"bytes":1000000000,"monthly_cost":0.001}}"#;
         let expected = "\
-key                bytes  share   EUR/month
-a�[2J (of events)  3.0GB  75.0%   0.30
-(2 more)           1.0GB  25.0%   <0.01
-total              4.0GB  100.0%  0.40
+key                     bytes  share   EUR/month
+a\\u001b[2J (of events)  3.0GB  75.0%   0.30
+(2 more)                1.0GB  25.0%   <0.01
+total                   4.0GB  100.0%  0.40
 
-from               key                bytes
-1970-01-02T00:00Z  a�[2J (of events)  1.5KB
+from               key                     bytes
+1970-01-02T00:00Z  a\\u001b[2J (of events)  1.5KB
 ";
         assert_eq!(render(&serde_json::from_str(response).unwrap()), expected);
     }

@@ -1,5 +1,6 @@
 //! `vtctl verdict`: asks a vtselect or a vtsingle whether a version of a service is worse than its baseline.
 
+use super::escaped_output::escape_line;
 use super::requests::query_string;
 use super::tenant::TenantRef;
 use clap::Args;
@@ -105,6 +106,24 @@ impl VerdictSummary {
             Verdict::TooLittleData => "too little data",
         };
         writeln!(out, "{verdict}")?;
-        self.reasons.iter().try_for_each(|reason| writeln!(out, "  {reason}"))
+        self.reasons
+            .iter()
+            .try_for_each(|reason| writeln!(out, "  {}", escape_line(reason)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reason_cannot_imitate_the_verdict() {
+        let summary = VerdictSummary {
+            verdict: Verdict::Worse,
+            reasons: vec!["2\r\nnot worse".to_owned()],
+        };
+        let mut out = Vec::new();
+        summary.print(&mut out).unwrap();
+        assert_eq!(String::from_utf8(out).unwrap(), "worse\n  2\\r\\nnot worse\n");
     }
 }

@@ -1,5 +1,6 @@
 //! The human-readable form of retention rules, partitions and trial results.
 
+use crate::escaped_output::escape_line;
 use crate::table::format_table;
 use crate::usage::{format_money, format_size};
 use common_model::date::Date;
@@ -125,11 +126,14 @@ pub(super) fn write_trial(out: &mut impl Write, trial: &RulesTrialResponse) -> i
     if let Some(outcome) = &trial.outcome {
         write_trial_outcome(out, outcome)?;
     }
-    trial.notes.iter().try_for_each(|note| writeln!(out, "note: {note}"))?;
+    trial
+        .notes
+        .iter()
+        .try_for_each(|note| writeln!(out, "note: {}", escape_line(note)))?;
     trial
         .warnings
         .iter()
-        .try_for_each(|warning| writeln!(out, "warning: {warning}"))
+        .try_for_each(|warning| writeln!(out, "warning: {}", escape_line(warning)))
 }
 
 fn write_trial_outcome(out: &mut impl Write, outcome: &TrialOutcome) -> io::Result<()> {

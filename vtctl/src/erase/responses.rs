@@ -1,6 +1,7 @@
 //! The human-readable form of erasure counts and erasure requests.
 
 use super::uncovered::{MemberCommands, write_uncovered};
+use crate::escaped_output::{escape_line, write_warning};
 use common_server::api::erasure::{
     AffectedSnapshot, BackupExposure, ErasureCounts, ErasureEstimate, ErasureProgressState, ErasureStatusResponse,
     NodeErasureStatus,
@@ -58,7 +59,7 @@ fn write_backups(out: &mut impl Write, exposure: &BackupExposure, count: u64) ->
         writeln!(out, "  {}{effect}", backup.name)?;
     }
     for warning in &exposure.backup_warnings {
-        writeln!(out, "Warning: {warning}.")?;
+        write_warning(out, warning)?;
     }
     Ok(())
 }
@@ -72,7 +73,7 @@ fn write_matched_values(out: &mut impl Write, matched: &MatchedValues) -> io::Re
         )?;
     }
     for value in &matched.values {
-        let field = value.field.escape_debug();
+        let field = escape_line(&value.field);
         let spans = pluralize(value.spans, "span");
         match &value.excerpt {
             None => writeln!(out, "  {field} = {:?}: {spans}", value.value)?,
@@ -80,7 +81,7 @@ fn write_matched_values(out: &mut impl Write, matched: &MatchedValues) -> io::Re
         }
     }
     for reason in &matched.left_out {
-        writeln!(out, "Warning: {reason}.")?;
+        write_warning(out, reason)?;
     }
     Ok(())
 }

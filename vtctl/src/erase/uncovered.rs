@@ -1,6 +1,7 @@
 //! The human-readable form of the copies that an erasure does not reach, with the commands that finish it.
 
 use super::responses::pluralize;
+use crate::escaped_output::{escape_line, write_warning};
 use common_server::api::erasure::{ArchiveMatches, ErasureCounts, MemberMatches, UncoveredCopies};
 use std::io::{self, Write};
 
@@ -23,7 +24,7 @@ pub(super) fn write_uncovered(
         "matching span"
     };
     for warning in &uncovered.search_warnings {
-        writeln!(out, "Warning: {warning}.")?;
+        write_warning(out, warning)?;
     }
     if let Some(archive) = &uncovered.archive {
         write_archive(out, archive, noun, commands)?;
@@ -44,7 +45,7 @@ pub(super) fn write_uncovered(
 }
 
 fn write_archive(out: &mut impl Write, archive: &ArchiveMatches, noun: &str, order: MemberCommands) -> io::Result<()> {
-    let error = archive.error.as_deref().unwrap_or_default();
+    let error = escape_line(archive.error.as_deref().unwrap_or_default());
     match archive.count {
         Some(0) => writeln!(out, "The archive has no matches.")?,
         Some(count) => writeln!(out, "The archive has {}.", pluralize(count, noun))?,
@@ -77,11 +78,11 @@ fn write_member(out: &mut impl Write, member: &MemberMatches, noun: &str, comman
             out,
             "Warning: member {name} was not searched: {}. It may have the only match of further traces, so repeat this \
              erasure here when the member can be read.",
-            error.as_deref().unwrap_or_default()
+            escape_line(error.as_deref().unwrap_or_default())
         )?,
     }
     if let (Some(_), Some(error)) = (member.count, &member.error) {
-        writeln!(out, "Its trash was not searched: {error}.")?;
+        writeln!(out, "Its trash was not searched: {}.", escape_line(error))?;
     }
     match commands {
         _ if member.commands.is_empty() => Ok(()),

@@ -3,7 +3,7 @@
 
 use super::ExportCommandError;
 use crate::connection::{HttpReply, NodeHttpClient};
-use crate::escaped_output::print_status;
+use crate::escaped_output::{escape_line, print_status};
 use crate::requests::{self, NodeRequestError, percent_encode};
 use common_model::date::Date;
 use common_model::otlp::decode;
@@ -77,7 +77,7 @@ impl<'a> DaySliceReader<'a> {
                     body: message, warning, ..
                 }) => {
                     if let Some(warning) = warning.filter(|warning| self.warnings.insert(warning.clone())) {
-                        print_status(&format!("Warning: {warning}"));
+                        print_status(&format!("Warning: {}", escape_line(&warning)));
                     }
                     self.start += self.length;
                     if message.len() < MAX_SLICE_BYTES / 3 {

@@ -3,7 +3,7 @@
 use super::ImportCommandError;
 use super::checkpoint::{ImportCheckpoint, ImportCounts, InputProgress};
 use super::uploader::SpanUploader;
-use crate::escaped_output::print_status;
+use crate::escaped_output::{escape_line, print_status};
 use common_model::otlp::IgnoredFields;
 use common_model::span::Span;
 use common_model::time::UnixNanos;
@@ -124,5 +124,5 @@ fn print_limited(printed: &mut u32, message: &str) {
 
 /// Prints a line to stderr. Messages quote files and other servers, which must not control the terminal.
 pub(super) fn print(message: &str) {
-    print_status(&message.replace(char::is_control, " "));
+    print_status(&escape_line(message));
 }

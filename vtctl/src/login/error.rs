@@ -1,6 +1,7 @@
 //! Errors of signing in and of renewing a token. No message contains a token.
 
 use crate::connection::ConnectionError;
+use crate::escaped_output::escape_line;
 use crate::requests::NodeRequestError;
 use common_server::access::{ProviderDataError, UsersFileError};
 use std::io;
@@ -75,11 +76,8 @@ fn oauth_advice(code: &str, description: &str) -> &'static str {
     }
 }
 
-/// Returns text from a server without control characters, which a terminal would interpret, and with a limited length.
+/// Returns text from a server as one line of limited length.
 pub(super) fn printable(text: &str) -> String {
     const MAX_CHARS: usize = 1000;
-    text.chars()
-        .map(|c| if c.is_control() { ' ' } else { c })
-        .take(MAX_CHARS)
-        .collect()
+    escape_line(&String::from_iter(text.chars().take(MAX_CHARS)))
 }

@@ -1,5 +1,6 @@
 //! HTTP requests to another backend. They carry only the credentials that were given for it, never those for vt.
 
+use crate::escaped_output::escape_line;
 use crate::import::ImportArguments;
 use crate::import::session::print;
 use common_base::tls::{TlsError, TrustedCertificates};
@@ -178,7 +179,7 @@ impl SourceClient {
         Err(SourceError::Status {
             url,
             status: response.status().as_u16(),
-            message: message.replace(char::is_control, " "),
+            message: escape_line(&message),
         })
     }
 }
