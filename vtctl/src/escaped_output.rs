@@ -24,6 +24,11 @@ pub(crate) fn escape_line(text: &str) -> String {
     escaped
 }
 
+/// Like [`escape_line`], in double quotes.
+pub(crate) fn quote(text: &str) -> String {
+    format!("\"{}\"", escape_line(&text.replace('\\', "\\\\").replace('"', "\\\"")))
+}
+
 /// Applies [`escape_line`] to all but tabs and line ends. JSON keeps its meaning: it can contain the other characters
 /// only in strings. Each write must hold whole characters.
 pub(crate) struct EscapedOutput<W>(pub(crate) W);

@@ -285,7 +285,7 @@ impl<'a> MaskTrial<'a> {
                         .get(rule_index)
                         .map(|rule| rule.name.clone())
                         .unwrap_or_default(),
-                    attribute: change.name.to_string(),
+                    attribute: change.name.clone(),
                     found: 0,
                     trace_id: span.trace_id.to_string(),
                     example: example(change, self.shows_unmasked),

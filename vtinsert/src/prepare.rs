@@ -275,7 +275,9 @@ fn validate(
     let validated = run_validator(message.clone())?;
     if !validated.has_legacy_spans && !validated.rejections.has(SpanRejectReason::NotUtf8) {
         // Span types take more space as attributes.
-        memory.add(validated.otlp.len().saturating_sub(message.len()))?;
+        if validated.otlp.len() > message.len() {
+            memory.add(validated.otlp.len() - message.len())?;
+        }
         return Ok(validated);
     }
     memory.add(utf8_repair::max_repaired_len(&message))?;

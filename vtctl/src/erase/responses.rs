@@ -1,7 +1,7 @@
 //! The human-readable form of erasure counts and erasure requests.
 
 use super::uncovered::{MemberCommands, write_uncovered};
-use crate::escaped_output::{escape_line, write_warning};
+use crate::escaped_output::{escape_line, quote, write_warning};
 use common_server::api::erasure::{
     AffectedSnapshot, BackupExposure, ErasureCounts, ErasureEstimate, ErasureProgressState, ErasureStatusResponse,
     NodeErasureStatus,
@@ -17,7 +17,7 @@ fn format_counts(counts: &ErasureCounts) -> String {
     let traces = pluralize(counts.traces, "trace");
     let spans = pluralize(counts.spans, "span");
     let data = match (&counts.key, &counts.level) {
-        (Some(key), Some(level)) => format!("the {level} attribute {key:?} of {spans} in {traces}"),
+        (Some(key), Some(level)) => format!("the {level} attribute {} of {spans} in {traces}", quote(key)),
         _ if counts.what == "traces" => format!("{traces} with {spans}"),
         _ => format!("{spans} of {traces}"),
     };
@@ -74,10 +74,11 @@ fn write_matched_values(out: &mut impl Write, matched: &MatchedValues) -> io::Re
     }
     for value in &matched.values {
         let field = escape_line(&value.field);
+        let text = quote(&value.value);
         let spans = pluralize(value.spans, "span");
         match &value.excerpt {
-            None => writeln!(out, "  {field} = {:?}: {spans}", value.value)?,
-            Some(excerpt) => writeln!(out, "  {field} contains {:?}: {spans}, as in {excerpt:?}", value.value)?,
+            None => writeln!(out, "  {field} = {text}: {spans}")?,
+            Some(excerpt) => writeln!(out, "  {field} contains {text}: {spans}, as in {}", quote(excerpt))?,
         }
     }
     for reason in &matched.left_out {
@@ -152,12 +153,12 @@ pub(super) fn format_summary(record: &ErasureStatusResponse) -> String {
     let by = record
         .user
         .as_ref()
-        .map(|user| format!(" by {user:?}"))
+        .map(|user| format!(" by {}", quote(user)))
         .unwrap_or_default();
     let reason = if record.reason.is_empty() {
         String::new()
     } else {
-        format!(" ({:?})", record.reason)
+        format!(" ({})", quote(&record.reason))
     };
     let down = record
         .nodes
@@ -199,7 +200,7 @@ pub(super) fn format_node(node: &NodeErasureStatus) -> String {
     let error = node
         .error
         .as_ref()
-        .map(|error| format!(" ({error})"))
+        .map(|error| format!(" ({})", escape_line(error)))
         .unwrap_or_default();
     format!("{}: {}{detail}{error}", node.node, node.state)
 }

@@ -125,6 +125,10 @@ fn replay_exchange(line: &str) -> CaseOutcome {
         // Only the intervals between samples are independent of the time of the recording.
         return CaseOutcome::equal(sample_intervals(&found), sample_intervals(&expected));
     }
+    // The recordings are from before Tempo returned the step.
+    if let Some(fields) = found.as_object_mut() {
+        fields.remove("step");
+    }
     round_exemplars(&mut found);
     let is_approximate = query.contains("quantile_over_time");
     if is_approximate {

@@ -578,7 +578,7 @@ mod tests {
             ("*|count()+n&format=json&explain=OFF", r#"{"n":"0"}"#, ""),
             ("*|count()+n&format=cvs", r#"{"n":"0"}"#, r#"format="cvs" is ignored"#),
             ("*&extrapolate=flase", "", r#"extrapolate="flase" is read as true"#),
-            ("*&raw=%C3%A9%0A", "", r#"raw="\u{e9}\n" is read as true"#),
+            ("*&raw=%C3%A9%0A", "", r#"raw="%C3%A9\n" is read as true"#),
         ] {
             let path = format!("/select/logsql/query?query={}", arguments.replace('|', "%7C"));
             let request = Request::get(path).body(Body::empty()).unwrap();
