@@ -337,8 +337,11 @@ pub(crate) enum CliCommand {
     ///
     /// The format of a file is detected from its content: OTLP as JSON or protobuf, the Collector's file exporter, downloads
     /// from Jaeger, Grafana and Zipkin, and the files of `vtctl export`. gzip and zstd are decompressed.
-    /// --addr must be a vtsingle or a vtinsert. A span that is imported twice is stored once.
+    /// --addr must include a vtsingle or a vtinsert. A span that is imported twice is stored once.
     /// With users, it needs the "insert" permission.
+    ///
+    /// All tenants of VictoriaTraces are imported, each into the same tenant. The counts per tenant and day are then
+    /// compared, which needs the "select" permission, and in a cluster a vtselect in --addr too.
     ///
     /// Prints the numbers of accepted and rejected spans, of spans that were skipped as outside --start and --end, and of
     /// errors such as damaged lines. The exit status is 1 if anything was rejected or may be missing.
@@ -349,6 +352,7 @@ pub(crate) enum CliCommand {
     Import(Box<ImportArguments>),
     /// Show storage usage and query CPU time by tenant, service or attribute
     ///
+    /// Covers all tenants that you may see, unless --tenant names one.
     /// In a cluster, the bytes include all replicas. With users, it needs the "select" permission.
     ///
     ///   vtctl usage

@@ -59,6 +59,27 @@ async fn resolve_tenant(client: &NodeHttpClient, arguments: &CliArguments) -> Re
     Ok(Some(id))
 }
 
+/// Says which tenants a command covers. `import` and `usage` find that out as they run, and say it themselves.
+async fn print_covered_tenants(
+    client: &NodeHttpClient,
+    addrs: &[String],
+    command: &CliCommand,
+    named: Option<TenantId>,
+) {
+    match command {
+        CliCommand::Downsampling(_) => print_status("This covers all tenants."),
+        CliCommand::Usage(_) => {}
+        CliCommand::Erase(arguments) if arguments.reads_tenant_from_file() => {}
+        _ => {
+            let id = match named {
+                Some(id) => Some(id),
+                None => tenant::find_default(client, addrs).await,
+            };
+            print_status(&format!("This covers only {}.", tenant::describe_tenant(id)));
+        }
+    }
+}
+
 /// Returns the addresses of the nodes to send a request to.
 async fn resolve_addrs(
     client: &NodeHttpClient,
@@ -88,8 +109,9 @@ pub(crate) async fn run_command(
     let tenant = resolve_tenant(client, arguments).await?;
     let api = required_api(&arguments.command);
     let addrs = &resolve_addrs(client, arguments, api).await?;
-    if matches!(api, Some(NodeApi::Select | NodeApi::Insert)) {
+    if api == Some(NodeApi::Select) {
         client.set_tenant(tenant.map(TenantRef::Id));
+        print_covered_tenants(client, addrs, &arguments.command, tenant).await;
     }
     let get = async |path: &str| requests::get(client, addrs, path).await;
     let post = async |path: &str, body: &str| requests::post(client, addrs, path, body).await;
@@ -206,8 +228,13 @@ pub(crate) async fn run_command(
             serde_json::to_string(&export::run(client, addrs, command_args, tenant).await?)?
         }
         CliCommand::Import(command_args) => {
-            let outcome = import::run(client, addrs, command_args, tenant).await?;
-            let printed = print(&serde_json::to_string(&outcome.counts)?, arguments.json, out);
+            let destination = import::Destination {
+                client,
+                addrs: &arguments.addr,
+                tenant,
+            };
+            let outcome = import::run(&destination, addrs, command_args).await?;
+            let printed = print(&serde_json::to_string(&outcome)?, arguments.json, out);
             return outcome.failure.map(CliError::PartialFailure).map_or(printed, Err);
         }
         CliCommand::Verify => {
@@ -216,12 +243,11 @@ pub(crate) async fn run_command(
             return verify::failure(&info).map_or(printed, |failure| Err(CliError::PartialFailure(failure.to_owned())));
         }
         CliCommand::Usage(command_args) => {
-            let body = requests::get_with_timeout(client, addrs, &command_args.path(), usage::REQUEST_TIMEOUT).await?;
+            let report = usage::fetch(client, addrs, command_args).await?;
             if !arguments.json {
-                let report = serde_json::from_str(&body)?;
                 return Ok(write!(out, "{}", usage::render(&report))?);
             }
-            body
+            report.to_json()?
         }
         CliCommand::PreviewAlerts(command_args) => {
             let body = evaluate(command_args.path(), alert_preview::REQUEST_TIMEOUT).await?;

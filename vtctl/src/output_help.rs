@@ -284,6 +284,7 @@ Output:
   CURRENCY/month  monthly cost, if a price is configured
   disk            a second table: what the disk space is used for
 
+With several tenants, each row names its tenant.
 With --json, trash is bin, wal is log, raft is consensus.";
 
 pub(crate) const DOWNSAMPLING: &str = "\

@@ -5,7 +5,10 @@ use super::requests::{self, NodeRequestError};
 use super::routing::{self, NodeApi, RoutingError};
 use common_model::ids::TenantId;
 use serde::Deserialize;
+use std::fmt::Display;
 use std::str::FromStr;
+
+const ABOUT_PATH: &str = "/select/ui/about";
 
 /// A tenant as given on the command line.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -81,10 +84,25 @@ pub(crate) async fn resolve_name(
 ) -> Result<TenantId, TenantLookupError> {
     let route = routing::locate(client, addrs, NodeApi::Select).await?;
     client.set_tenant(Some(TenantRef::Name(name.to_owned())));
-    let response = requests::get(client, &route.addrs, "/select/ui/about").await;
+    let response = requests::get(client, &route.addrs, ABOUT_PATH).await;
     client.set_tenant(None);
     let about: AboutResponse = serde_json::from_str(&response?)?;
     about.named_tenant().ok_or(TenantLookupError::NoNames)
+}
+
+/// Returns the tenant of the requests that name none, if the node tells this user.
+pub(crate) async fn find_default(client: &NodeHttpClient, addrs: &[String]) -> Option<TenantId> {
+    let response = requests::get(client, addrs, ABOUT_PATH).await.ok()?;
+    serde_json::from_str::<AboutResponse>(&response)
+        .ok()?
+        .tenant
+        .parse()
+        .ok()
+}
+
+/// Names a tenant in a message. `None` is a default tenant whose id is not known.
+pub(crate) fn describe_tenant(id: Option<impl Display>) -> String {
+    id.map_or_else(|| "your default tenant".to_owned(), |id| format!("tenant {id}"))
 }
 
 #[cfg(test)]

@@ -13,6 +13,13 @@ pub(crate) struct EraseArguments {
     pub(crate) tenant: Option<TenantRef>,
 }
 
+impl EraseArguments {
+    /// True if the command takes its tenant from a file, and prints that one.
+    pub(crate) fn reads_tenant_from_file(&self) -> bool {
+        matches!(self.action, EraseAction::Reapply { .. })
+    }
+}
+
 #[derive(Subcommand, Clone, PartialEq, Eq, Debug)]
 pub(super) enum EraseAction {
     /// Erase whole traces that have a matching span, including spans that arrive later

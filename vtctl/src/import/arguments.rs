@@ -29,7 +29,8 @@ pub(crate) struct ImportArguments {
     /// Only spans before this time. A date means its first moment in UTC. Default with a URL: now
     #[arg(long, value_name = "TIME", value_parser = |text: &str| TimeArgument::parse(text, TimeRole::Exact))]
     pub(super) end: Option<TimeArgument>,
-    /// The tenant that receives the spans: an id such as 1:0, or a name. Default: the user's own tenant, or 0:0
+    /// Import only into this tenant: an id such as 1:0, or a name. It is also the source's tenant, unless --sourceHeader
+    /// names one. Default: the same as in the source, or else the user's own tenant or 0:0
     #[arg(long, value_name = "TENANT")]
     pub(crate) tenant: Option<TenantRef>,
     /// Save the progress in this file, and resume from it if it exists. It is deleted when the import has finished

@@ -34,7 +34,7 @@ pub(crate) struct ImportCounts {
     pub(super) errors: u64,
 }
 
-/// The progress of one file or backend. Everything before the position has been acknowledged.
+/// The progress of one file, or of one tenant of a backend. Everything before the position has been acknowledged.
 #[derive(Serialize, Deserialize, Clone, Default, Debug)]
 pub(super) struct InputProgress {
     pub(super) counts: ImportCounts,
@@ -42,8 +42,6 @@ pub(super) struct InputProgress {
     pub(super) position: u64,
     /// The service that `position` applies to, or empty for all. Only earlier releases name one.
     pub(super) service: String,
-    /// The end of a backend's time range, which must not move on when the import resumes.
-    pub(super) end: Option<u64>,
     pub(super) is_complete: bool,
 }
 
@@ -100,6 +98,10 @@ impl ImportCheckpoint {
     /// Forgets all other inputs, such as earlier versions of a file that has changed.
     pub(super) fn retain_inputs(&mut self, is_wanted: impl Fn(&str) -> bool) {
         self.content.inputs.retain(|key, _| is_wanted(key));
+    }
+
+    pub(super) fn has_progress(&self) -> bool {
+        !self.content.inputs.is_empty()
     }
 
     pub(super) fn progress(&self, key: &str) -> InputProgress {

@@ -1,9 +1,11 @@
 //! `vtctl import`: reads spans from `files` or from a running backend (`source`), and sends them to an insert node
 //! (`uploader`). Stores deduplicate spans, so any request can be repeated, and a `checkpoint` only saves time.
+//! At the end, `comparison` checks vt's counts against those of the backend.
 
 mod arguments;
 mod checkpoint;
 mod cold_merge;
+mod comparison;
 mod file_list;
 mod files;
 mod parquet_check;
@@ -24,6 +26,8 @@ use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
 use common_plan::query::scalar::format_rfc3339;
+use comparison::ComparedDay;
+use serde::Serialize;
 use session::ImportSession;
 use source::SourceError;
 use std::io;
@@ -67,27 +71,50 @@ pub(crate) enum ImportCommandError {
          --tenant. Exports that name no tenant count as 0:0"
     )]
     SeveralTenants(String),
+    #[error(
+        "cannot find the source's tenant {name:?} in vt: {reason}. Name the tenant that receives its spans with --tenant"
+    )]
+    UnknownTenantName { name: String, reason: String },
+    #[error(
+        "requests for tenant {requested} reach tenant {selected}. Check --addr, because a proxy replaces the tenant"
+    )]
+    TenantReplaced { requested: String, selected: String },
+    #[error("cannot import {0}: {1}")]
+    InTenant(String, Box<ImportCommandError>),
     #[error(transparent)]
     Routing(#[from] RoutingError),
 }
 
+/// The deployment that receives the spans, as the command line names it.
+pub(crate) struct Destination<'a> {
+    pub(crate) client: &'a NodeHttpClient,
+    /// All of `--addr`, which may also lead to a select node.
+    pub(crate) addrs: &'a [String],
+    pub(crate) tenant: Option<TenantId>,
+}
+
 /// The result of an import, which may have been stopped by an error.
+#[derive(Serialize)]
 pub(crate) struct ImportOutcome {
-    pub(crate) counts: ImportCounts,
+    #[serde(flatten)]
+    counts: ImportCounts,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    compared: Vec<ComparedDay>,
     /// Why the command fails, if any span may be missing.
+    #[serde(skip)]
     pub(crate) failure: Option<String>,
 }
 
-/// Imports the spans that the arguments name.
+/// Imports the spans that the arguments name, through the insert nodes at `addrs`.
 ///
 /// # Errors
 /// Fails if the import stops before it has processed any span.
 pub(crate) async fn run(
-    client: &NodeHttpClient,
+    destination: &Destination<'_>,
     addrs: &[String],
     arguments: &ImportArguments,
-    tenant: Option<TenantId>,
 ) -> Result<ImportOutcome, ImportCommandError> {
+    let Destination { client, tenant, .. } = *destination;
     let max_record_bytes = arguments.max_record_size.as_usize();
     let input_files = file_list::list_files(&arguments.files, arguments.checkpoint.as_deref(), max_record_bytes)?;
     if let Some(warning) = tenant_check::check(input_files.iter().map(|file| file.path.as_path()), tenant)? {
@@ -110,19 +137,25 @@ pub(crate) async fn run(
     if range.is_empty() {
         return Err(ImportCommandError::EmptyRange);
     }
-    let uploader = SpanUploader::connect(client, addrs, checkpoint.started_at()).await?;
-    let may_have_resumed_cold_import = checkpoint.totals().accepted > 0 && uploader.has_reopened_cold_partitions();
+    let uploader = SpanUploader::new(client, addrs, checkpoint.started_at());
+    let is_resumed = checkpoint.totals().accepted > 0;
     let mut session = ImportSession::new(uploader, checkpoint, range);
     let result = if arguments.files.is_empty() {
-        source::import(&mut session, arguments).await
+        source::import(&mut session, arguments, destination).await
     } else {
-        files::import(&mut session, arguments, &input_files).await
+        session.uploader.select_tenant(destination.tenant).await?;
+        session::print(&format!("Importing into {}.", session.uploader.describe_tenant()));
+        files::import(&mut session, arguments, &input_files)
+            .await
+            .map(|()| Vec::new())
     };
+    let mut compared = Vec::new();
     let counts = session.checkpoint.totals();
     let failure = match result {
-        Ok(()) => {
+        Ok(expected) => {
             session.checkpoint.delete()?;
             let mut failures = Vec::from_iter(describe_losses(&counts));
+            let may_have_resumed_cold_import = is_resumed && session.uploader.has_reopened_cold_partitions();
             if (may_have_resumed_cold_import || session.uploader.has_sent_cold_spans())
                 && let Err(error) = cold_merge::merge_and_wait(client, addrs).await
             {
@@ -132,6 +165,9 @@ pub(crate) async fn run(
                      shows reopened_before.",
                     UnixNanos::now().day()
                 ));
+            } else {
+                compared = comparison::compare(&mut session.uploader, destination, &expected).await;
+                failures.extend(comparison::describe_shortfall(&compared));
             }
             (!failures.is_empty()).then(|| failures.join("\n"))
         }
@@ -150,7 +186,11 @@ pub(crate) async fn run(
             Some(message)
         }
     };
-    Ok(ImportOutcome { counts, failure })
+    Ok(ImportOutcome {
+        counts,
+        compared,
+        failure,
+    })
 }
 
 fn describe_losses(counts: &ImportCounts) -> Option<String> {

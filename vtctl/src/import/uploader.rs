@@ -4,6 +4,9 @@
 use super::ImportCommandError;
 use crate::connection::NodeHttpClient;
 use crate::requests::{self, NodeRequestError};
+use crate::tenant::{TenantRef, describe_tenant};
+use common_base::error_code::ErrorCode;
+use common_model::ids::TenantId;
 use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
 use common_model::span::Span;
 use common_model::time::UnixNanos;
@@ -24,8 +27,10 @@ const MAX_RETRIES: u64 = 15;
 const REOPEN_DELAY: Duration = Duration::from_secs(1);
 
 /// The response to `GET /insert/import`.
-#[derive(Deserialize)]
+#[derive(Deserialize, Default)]
 struct ImportLimits {
+    /// Nodes of 0.7.0 omit it.
+    tenant: Option<String>,
     retention_start: UnixNanos,
     writable_start: UnixNanos,
     cold_end: UnixNanos,
@@ -62,27 +67,46 @@ pub(super) struct SpanUploader<'a> {
     limits: ImportLimits,
     /// Includes the number by which nodes tell a retry from another import of the same spans.
     path: String,
+    has_reopened_cold_partitions: bool,
     has_sent_cold_spans: bool,
 }
 
 impl<'a> SpanUploader<'a> {
-    /// Asks a node which spans it accepts.
-    pub(super) async fn connect(
-        client: &'a NodeHttpClient,
-        addrs: &[String],
-        started_at: UnixNanos,
-    ) -> Result<Self, ImportCommandError> {
-        let limits = match requests::get(client, addrs, IMPORT_PATH).await {
+    /// [`Self::select_tenant`] must precede the first upload.
+    pub(super) fn new(client: &'a NodeHttpClient, addrs: &[String], started_at: UnixNanos) -> Self {
+        Self {
+            client,
+            addrs: addrs.to_vec(),
+            limits: ImportLimits::default(),
+            path: format!("{IMPORT_PATH}?run={}", started_at.0),
+            has_reopened_cold_partitions: false,
+            has_sent_cold_spans: false,
+        }
+    }
+
+    /// Sets the tenant of all further requests, and asks a node which spans it accepts. `None` is the user's default.
+    pub(super) async fn select_tenant(&mut self, tenant: Option<TenantId>) -> Result<(), ImportCommandError> {
+        self.client.set_tenant(tenant.map(TenantRef::Id));
+        let limits: ImportLimits = match requests::get(self.client, &self.addrs, IMPORT_PATH).await {
             Err(error @ NodeRequestError::Rejected { status: 404, .. }) => Err(ImportCommandError::WrongNode(error)),
             response => Ok(serde_json::from_str(&response?)?),
         }?;
-        Ok(Self {
-            client,
-            addrs: addrs.to_vec(),
-            limits,
-            path: format!("{IMPORT_PATH}?run={}", started_at.0),
-            has_sent_cold_spans: false,
-        })
+        let requested = tenant.map(|id| id.to_string());
+        if let Some((requested, selected)) = requested.clone().zip(limits.tenant.clone())
+            && requested != selected
+        {
+            return Err(ImportCommandError::TenantReplaced { requested, selected });
+        }
+        self.has_reopened_cold_partitions |= limits.writable_start < limits.cold_end;
+        self.limits = ImportLimits {
+            tenant: requested.or(limits.tenant),
+            ..limits
+        };
+        Ok(())
+    }
+
+    pub(super) fn describe_tenant(&self) -> String {
+        describe_tenant(self.limits.tenant.as_deref())
     }
 
     /// Returns the earliest start time that the retention allows.
@@ -92,7 +116,7 @@ impl<'a> SpanUploader<'a> {
 
     /// True if partitions in the bucket accept spans.
     pub(super) fn has_reopened_cold_partitions(&self) -> bool {
-        self.limits.writable_start < self.limits.cold_end
+        self.has_reopened_cold_partitions
     }
 
     /// True if spans were sent to such partitions.
@@ -192,6 +216,13 @@ impl<'a> SpanUploader<'a> {
         loop {
             let addr = self.addrs.first().ok_or(NodeRequestError::NoAddress)?;
             match requests::send(self.client, addr, method.clone(), &self.path, body, REQUEST_TIMEOUT).await {
+                // `--addr` also lists a select node, for the comparison.
+                Err(NodeRequestError::Rejected {
+                    code: Some(ErrorCode::UnknownPath),
+                    ..
+                }) if self.addrs.len() > 1 => {
+                    self.addrs.remove(0);
+                }
                 Err(error) if is_transient(&error) && failures < MAX_RETRIES => {
                     failures += 1;
                     super::session::print(&format!("{error}. Retrying in {failures}s"));

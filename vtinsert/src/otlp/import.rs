@@ -37,6 +37,8 @@ pub fn openapi() -> utoipa::openapi::OpenApi {
 /// The spans that the tenant can import now.
 #[derive(Serialize, ToSchema)]
 struct ImportLimits {
+    /// The tenant of the request, as `AccountID:ProjectID`.
+    tenant: String,
     /// Spans that start before this time, in Unix nanoseconds, are older than the retention allows.
     retention_start: u64,
     /// The tenant's retention in whole days, or `null` while the node does not know it.
@@ -87,8 +89,9 @@ fn may_import_weights(extensions: &Extensions) -> bool {
 )]
 async fn get_import_limits(State(endpoint): State<Arc<ImportEndpoint>>, request: Request) -> Response {
     let tenant = tenant_from_headers(request.headers()).map_err(InsertError::from);
-    match tenant.and_then(|tenant| endpoint.receiver.ingest_policy(tenant)) {
-        Ok(policy) => Json(ImportLimits {
+    match tenant.and_then(|tenant| Ok((tenant, endpoint.receiver.ingest_policy(tenant)?))) {
+        Ok((tenant, policy)) => Json(ImportLimits {
+            tenant: tenant.to_string(),
             retention_start: policy.retention_start.0,
             retention_days: policy.retention_days,
             writable_start: policy.start_range.start.0,

@@ -6,6 +6,7 @@ mod jaeger_downloads;
 mod long;
 mod sources;
 mod tempo_stand_in;
+mod tenants;
 
 use common_model::otlp::decode;
 use common_model::span::{Resource, Span};
@@ -57,8 +58,13 @@ fn send(client: &Client, spans: &[Span]) {
 
 /// Returns all spans of the default tenant, without merging duplicates.
 fn stored_spans(server: &Server) -> Vec<Span> {
+    stored_in_account(server, "0")
+}
+
+fn stored_in_account(server: &Server, account: &str) -> Vec<Span> {
     let url = server.url("/select/export?start=2000-01-01T00:00:00Z&end=2200-01-01T00:00:00Z");
-    let response = tests::http::get_ok(&url).unwrap();
+    let request = tests::http::client().get(url).header("AccountID", account);
+    let response = request.send().unwrap().error_for_status().unwrap();
     decode::spans(&response.bytes().unwrap()).unwrap()
 }
 

@@ -55,7 +55,9 @@ fn import_from_tempo(target: &Server, tempo: &TempoStandIn, arguments: &[&str]) 
         "--sourceHeader",
         TENANT_HEADER,
     ];
-    run_import(target, &[&common, arguments].concat())
+    let names_tenant = arguments.contains(&"--tenant");
+    let tenant: &[&str] = if names_tenant { &[] } else { &["--tenant", "0:0"] };
+    run_import(target, &[&common, tenant, arguments].concat())
 }
 
 #[test]

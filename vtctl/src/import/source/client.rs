@@ -3,10 +3,13 @@
 use crate::escaped_output::escape_line;
 use crate::import::ImportArguments;
 use crate::import::session::print;
+use crate::tenant::TenantRef;
 use common_base::tls::{TlsError, TrustedCertificates};
+use common_model::ids::TenantId;
 use common_server::http_client::{HttpClientError, external_builder, proxy_note, root_cause};
+use common_server::tenancy::{ACCOUNT_HEADER, PROJECT_HEADER, TENANT_HEADERS, TenantError, tenant_from_headers};
 use reqwest::header::{ACCEPT, HeaderMap, HeaderName, HeaderValue};
-use reqwest::{Client, Url};
+use reqwest::{Client, RequestBuilder, Url};
 use serde::de::DeserializeOwned;
 use std::cell::Cell;
 use std::fmt::Display;
@@ -30,6 +33,15 @@ pub(crate) enum SourceError {
     Tls(#[from] TlsError),
     #[error("--sourceHeader must have the form 'Name: value'")]
     InvalidHeader,
+    #[error("--sourceHeader: {0}")]
+    InvalidTenant(#[from] TenantError),
+    #[error(
+        "the source returns the spans of tenant {returned} when asked for {requested}. To import them, name their \
+         tenant: --sourceHeader 'AccountID: {}' --sourceHeader 'ProjectID: {}'",
+        .returned.account(),
+        .returned.project()
+    )]
+    OtherTenant { requested: TenantId, returned: TenantId },
     #[error(transparent)]
     Setup(#[from] HttpClientError),
     #[error("{url}: {}{}", root_cause(error), proxy_note(url))]
@@ -79,13 +91,17 @@ pub(super) struct SourceClient {
     max_response_bytes: usize,
     /// True once the backend has responded, which shows that the URL is correct.
     has_connected: Cell<bool>,
+    named_tenant: Option<TenantRef>,
+    tenant: Cell<Option<TenantId>>,
 }
 
 impl SourceClient {
     pub(super) fn new(url: &Url, arguments: &ImportArguments) -> Result<Self, SourceError> {
         let trusted = arguments.source_ca_file.as_deref().map(TrustedCertificates::from_file);
+        let headers = parse_headers(&arguments.source_headers)?;
+        let named_tenant = find_tenant(&headers)?;
         let builder = external_builder(url, trusted.transpose()?)?
-            .default_headers(parse_headers(&arguments.source_headers)?)
+            .default_headers(headers)
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(REQUEST_TIMEOUT);
         Ok(Self {
@@ -93,7 +109,33 @@ impl SourceClient {
             url: url.clone(),
             max_response_bytes: arguments.max_record_size.as_usize(),
             has_connected: Cell::new(false),
+            named_tenant,
+            tenant: Cell::new(None),
         })
+    }
+
+    /// The tenant that `--sourceHeader` names.
+    pub(super) fn named_tenant(&self) -> Option<&TenantRef> {
+        self.named_tenant.as_ref()
+    }
+
+    pub(super) fn tenant(&self) -> Option<TenantId> {
+        self.tenant.get()
+    }
+
+    /// Sets the tenant of all further requests.
+    pub(super) fn set_tenant(&self, tenant: Option<TenantId>) {
+        self.tenant.set(tenant);
+    }
+
+    fn request(&self, target: Url) -> RequestBuilder {
+        let request = self.http.get(target);
+        match self.tenant() {
+            Some(id) => request
+                .header(ACCOUNT_HEADER, id.account())
+                .header(PROJECT_HEADER, id.project()),
+            None => request,
+        }
     }
 
     /// Returns the URL without credentials and without a trailing slash.
@@ -152,7 +194,7 @@ impl SourceClient {
             url: url.clone(),
             error: error.without_url(),
         };
-        let mut response = self.http.get(target.clone()).send().await.map_err(transport_error)?;
+        let mut response = self.request(target.clone()).send().await.map_err(transport_error)?;
         // Another vt has truncated a huge trace. A copy needs all its spans, or an error.
         let caveats = response
             .headers()
@@ -160,7 +202,7 @@ impl SourceClient {
             .and_then(|value| value.to_str().ok());
         if caveats.is_some_and(|caveats| caveats.contains("truncated_trace")) {
             target.query_pairs_mut().append_pair("allow_partial_response", "0");
-            response = self.http.get(target).send().await.map_err(transport_error)?;
+            response = self.request(target).send().await.map_err(transport_error)?;
         }
         self.has_connected.set(true);
         let mut body = Vec::new();
@@ -202,6 +244,14 @@ fn parse_headers(arguments: &[String]) -> Result<HeaderMap, SourceError> {
         }
     }
     Ok(headers)
+}
+
+fn find_tenant(headers: &HeaderMap) -> Result<Option<TenantRef>, TenantError> {
+    if headers.contains_key(ACCOUNT_HEADER) || headers.contains_key(PROJECT_HEADER) {
+        return Ok(Some(TenantRef::Id(tenant_from_headers(headers)?)));
+    }
+    let name = TENANT_HEADERS.iter().find_map(|header| headers.get(*header));
+    Ok(name.map(|name| TenantRef::Name(String::from_utf8_lossy(name.as_bytes()).into_owned())))
 }
 
 fn read_text(path: &Path) -> Result<String, SourceError> {

@@ -7,17 +7,19 @@ mod client;
 mod cursors;
 mod jaeger;
 mod tempo;
+mod tenants;
 mod victoria_traces;
 mod windows;
 
 pub(crate) use client::SourceError;
 
+use super::comparison::{ExpectedSpans, part_of_day, report_not_compared};
 use super::session::{ImportSession, print, report_error};
-use super::{ImportArguments, ImportCommandError, format_time};
+use super::{Destination, ImportArguments, ImportCommandError, format_time};
 use client::SourceClient;
 use common_model::ids::TraceId;
 use common_model::span::Span;
-use common_model::time::{NANOS_PER_DAY, UnixNanos};
+use common_model::time::UnixNanos;
 use common_trace_file::ParsedSpans;
 use cursors::ServiceCursors;
 use jaeger::{JaegerSource, ListedTrace};
@@ -26,6 +28,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::Range;
 use std::time::Duration;
 use tempo::TempoSource;
+use tenants::TenantPair;
 use victoria_traces::VictoriaTracesSource;
 use windows::WindowScanner;
 
@@ -74,8 +77,8 @@ impl SearchPage {
 trait TraceSource {
     /// The shortest window that the API can search, in nanoseconds.
     const RESOLUTION: u64;
-    /// True if spans are found by their end. Filtering them by their start would then lose those that cross `--start`.
-    const SEARCHES_BY_END: bool = false;
+    /// True if some spans are found by their end. Filtering them by their start would lose those that cross `--start`.
+    const MAY_SEARCH_BY_END: bool = false;
 
     /// Returns the services that must be searched separately, in ascending order.
     fn services(&self) -> Vec<String> {
@@ -105,63 +108,115 @@ trait TraceSource {
     }
 }
 
+/// A source that is reached over HTTP.
+trait Backend: TraceSource {
+    const NAME: &'static str;
+
+    fn client(&self) -> &SourceClient;
+}
+
+/// Imports the backend that the arguments name, and returns its counts if it has any.
 pub(super) async fn import(
     session: &mut ImportSession<'_>,
     arguments: &ImportArguments,
-) -> Result<(), ImportCommandError> {
-    let limit = arguments.search_limit as usize;
-    if let Some(url) = &arguments.jaeger {
-        let client = SourceClient::new(url, arguments)?;
-        let key = format!("Jaeger at {}", client.base_url());
-        import_from(session, &JaegerSource::connect(client).await?, &key, limit).await
-    } else if let Some(url) = &arguments.tempo {
-        let client = SourceClient::new(url, arguments)?;
-        let key = format!("Tempo at {}", client.base_url());
-        import_from(session, &TempoSource::new(client), &key, limit).await
-    } else if let Some(url) = &arguments.victoriatraces {
-        let client = SourceClient::new(url, arguments)?;
-        let key = format!("VictoriaTraces at {}", client.base_url());
-        import_from(session, &VictoriaTracesSource(client), &key, limit).await
-    } else {
-        Ok(())
+    destination: &Destination<'_>,
+) -> Result<Vec<ExpectedSpans>, ImportCommandError> {
+    let end = match session.range.end {
+        UnixNanos::MAX => session.checkpoint.started_at(),
+        end => end,
+    };
+    let window = session.range.start.0..end.0;
+    if window.is_empty() {
+        return Err(ImportCommandError::EmptyRange);
     }
+    let urls = [&arguments.victoriatraces, &arguments.jaeger, &arguments.tempo];
+    let Some(url) = urls.into_iter().flatten().next() else {
+        return Ok(Vec::new());
+    };
+    let client = SourceClient::new(url, arguments)?;
+    let limit = arguments.search_limit as usize;
+    if arguments.victoriatraces.is_some() {
+        let source = VictoriaTracesSource(client);
+        let pairs = tenants::of_victoria_traces(&source, destination, &window).await?;
+        import_tenants(session, &source, &pairs, &window, limit).await?;
+        return Ok(count_spans(&source, &pairs, &window).await);
+    }
+    let pair = tenants::of_unlisted(client.named_tenant(), destination).await?;
+    // Jaeger's services depend on the tenant.
+    client.set_tenant(pair.source_id());
+    if arguments.jaeger.is_some() {
+        import_tenants(session, &JaegerSource::connect(client).await?, &[pair], &window, limit).await?;
+    } else {
+        import_tenants(session, &TempoSource::new(client), &[pair], &window, limit).await?;
+    }
+    print(
+        "The source's API lists no tenants and counts no spans, so one tenant was imported, and no counts were compared.",
+    );
+    Ok(Vec::new())
 }
 
-async fn import_from<S: TraceSource>(
+async fn count_spans(source: &VictoriaTracesSource, pairs: &[TenantPair], window: &Range<u64>) -> Vec<ExpectedSpans> {
+    let mut expected = Vec::new();
+    for pair in pairs {
+        let tenant = pair.target.unwrap_or_default();
+        source.client().set_tenant(pair.source_id());
+        match source.count_spans(window).await {
+            Ok(days) => expected.push(ExpectedSpans {
+                tenant,
+                window: window.clone(),
+                days,
+            }),
+            Err(error) => report_not_compared(&format_args!("tenant {tenant}"), &error),
+        }
+    }
+    expected
+}
+
+async fn import_tenants<S: Backend>(
+    session: &mut ImportSession<'_>,
+    source: &S,
+    pairs: &[TenantPair],
+    window: &Range<u64>,
+    limit: usize,
+) -> Result<(), ImportCommandError> {
+    let backend = format!("{} at {}", S::NAME, source.client().base_url());
+    let keys: Vec<String> = pairs.iter().map(|pair| pair.describe_source(&backend)).collect();
+    let wanted: HashSet<&str> = keys.iter().map(String::as_str).collect();
+    session.checkpoint.retain_inputs(|input| wanted.contains(input));
+    let window = window.start / S::RESOLUTION * S::RESOLUTION..window.end.next_multiple_of(S::RESOLUTION);
+    // All tenants are checked first, so that the last one does not stop the import after hours.
+    for (pair, key) in pairs.iter().zip(&keys) {
+        let checked = check_target(session, pair, key, &window).await;
+        checked.map_err(|error| ImportCommandError::InTenant(key.clone(), Box::new(error)))?;
+    }
+    for (pair, key) in pairs.iter().zip(&keys) {
+        source.client().set_tenant(pair.source_id());
+        session.uploader.select_tenant(pair.target).await?;
+        print(&format!("Importing {key} into {}.", session.uploader.describe_tenant()));
+        import_tenant(session, source, key, &window, limit).await?;
+    }
+    Ok(())
+}
+
+async fn import_tenant<S: TraceSource>(
     session: &mut ImportSession<'_>,
     source: &S,
     key: &str,
+    window: &Range<u64>,
     limit: usize,
 ) -> Result<(), ImportCommandError> {
-    session.checkpoint.retain_inputs(|input| input == key);
     let mut progress = session.checkpoint.progress(key);
-    let start = session.range.start.0 / S::RESOLUTION * S::RESOLUTION;
-    let end = *progress.end.get_or_insert_with(|| match session.range.end {
-        UnixNanos::MAX => UnixNanos::now().0,
-        end => end.0,
-    });
-    if session.range.start.0 >= end {
-        return Err(ImportCommandError::EmptyRange);
-    }
-    let end = end.next_multiple_of(S::RESOLUTION);
-    progress.position = progress.position.max(start);
+    progress.position = progress.position.max(window.start);
     let resumed_day = UnixNanos(progress.position).day();
-    check_start(
-        session,
-        resumed_day.start().max(session.range.start),
-        progress.position > start,
-    )?;
-
-    let end = wait_until_searchable(source, end).await;
+    let end = wait_until_searchable(source, window.end).await;
     let services = source.services();
     let mut scanner = WindowScanner::new(limit);
     let mut recent = RecentResults::default();
     let mut fetched = RecentResults::default();
     for day in resumed_day.through(UnixNanos(end - 1).day()) {
-        let day_start = day.start().0.max(start);
-        let day_end = (day.start().0 + NANOS_PER_DAY).min(end);
-        let mut cursors = ServiceCursors::new(&services, &(day_start..day_end), &progress);
-        if source.can_search_all_services(day_start..day_end).await {
+        let searched = part_of_day(day, &(window.start..end));
+        let mut cursors = ServiceCursors::new(&services, &searched, &progress);
+        if source.can_search_all_services(searched).await {
             cursors.combine();
         }
         while let Some((service, rest)) = cursors.current() {
@@ -177,7 +232,7 @@ async fn import_from<S: TraceSource>(
             }
             let mut spans = session.unpack(page.parsed, &origin, &mut progress.counts);
             spans.retain(|span| recent.insert(span_key(span)));
-            if !S::SEARCHES_BY_END {
+            if !S::MAY_SEARCH_BY_END {
                 session.retain_in_range(&mut spans, &mut progress.counts);
             }
             session.upload(&spans, &origin, &mut progress.counts).await?;
@@ -211,11 +266,22 @@ async fn wait_until_searchable<S: TraceSource>(source: &S, end: u64) -> u64 {
     end.0
 }
 
-/// Fails if the store cannot accept spans from `start` on.
-fn check_start(session: &ImportSession<'_>, start: UnixNanos, is_resumed: bool) -> Result<(), ImportCommandError> {
+/// Fails if the store cannot accept the spans that remain to be imported into a tenant.
+async fn check_target(
+    session: &mut ImportSession<'_>,
+    pair: &TenantPair,
+    key: &str,
+    window: &Range<u64>,
+) -> Result<(), ImportCommandError> {
+    let position = session.checkpoint.progress(key).position;
+    if position >= window.end {
+        return Ok(());
+    }
+    session.uploader.select_tenant(pair.target).await?;
+    let start = UnixNanos(position).day().start().max(session.range.start);
     let retention_start = session.uploader.retention_start();
     // The retention moves on, and a resumed import cannot change its --start.
-    if start < retention_start && !is_resumed {
+    if start < retention_start && !session.checkpoint.has_progress() {
         return Err(ImportCommandError::OutsideRetention(format_time(retention_start)));
     }
     session.uploader.check_writable(start.max(retention_start))

@@ -1,7 +1,7 @@
 //! Reads spans from Tempo. A search returns only trace IDs, so each trace is fetched separately.
 
 use super::client::{SourceClient, SourceError};
-use super::{CONCURRENT_FETCHES, RecentResults, SearchPage, SearchQuery, TraceSource};
+use super::{Backend, CONCURRENT_FETCHES, RecentResults, SearchPage, SearchQuery, TraceSource};
 use common_model::ids::TraceId;
 use common_trace_file::{ParsedSpans, parse_json};
 use futures::{StreamExt as _, stream};
@@ -97,6 +97,14 @@ fn configured_end_cutoff(config: &str) -> Option<Duration> {
     {
         Some(cutoff) => humantime::parse_duration(cutoff.trim()).ok(),
         None => config.contains("query_frontend:").then_some(Duration::ZERO),
+    }
+}
+
+impl Backend for TempoSource {
+    const NAME: &'static str = "Tempo";
+
+    fn client(&self) -> &SourceClient {
+        &self.client
     }
 }
 

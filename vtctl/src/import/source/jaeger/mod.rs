@@ -9,7 +9,7 @@ mod summaries;
 pub(super) use summaries::ListedTrace;
 
 use super::client::{SourceClient, SourceError};
-use super::{RecentResults, SearchPage, SearchQuery, TraceSource};
+use super::{Backend, RecentResults, SearchPage, SearchQuery, TraceSource};
 use crate::import::format_time;
 use common_model::span::Span;
 use common_model::time::UnixNanos;
@@ -119,6 +119,14 @@ impl JaegerSource {
             gaps: response.errors.iter().flatten().map(Value::to_string).collect(),
             ..SearchPage::default()
         })
+    }
+}
+
+impl Backend for JaegerSource {
+    const NAME: &'static str = "Jaeger";
+
+    fn client(&self) -> &SourceClient {
+        &self.client
     }
 }
 

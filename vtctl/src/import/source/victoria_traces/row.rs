@@ -1,10 +1,7 @@
-//! Reads spans from VictoriaTraces as LogsQL rows. Its Jaeger API would lose nanoseconds, and lists only the services
-//! that were active recently.
+//! Converts a LogsQL row of VictoriaTraces to a span.
 
-use super::client::{SourceClient, SourceError};
-use super::{SearchPage, SearchQuery, TraceSource, span_key};
-use crate::import::format_time;
-use common_model::ids::SpanId;
+use super::typed_values::restore_type;
+use common_model::ids::{SpanId, TenantId};
 use common_model::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use common_model::time::UnixNanos;
 use common_model::value::Attribute;
@@ -12,46 +9,34 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
 
-const QUERY_PATH: &str = "/select/logsql/query";
+/// The fields that VictoriaTraces writes for a span.
+const SPAN_FIELDS: &str = "_msg _stream _stream_id _time dropped_attributes_count dropped_events_count \
+    dropped_links_count duration end_time_unix_nano flags kind name parent_span_id scope_name scope_version span_id \
+    start_time_unix_nano status_code status_message trace_id trace_state";
+const SPAN_FIELD_PREFIXES: [&str; 5] = ["span_attr:", "resource_attr:", "scope_attr:", "event:", "link:"];
 
-pub(super) struct VictoriaTracesSource(pub(super) SourceClient);
+pub(super) type Row = BTreeMap<String, String>;
 
 #[derive(Debug, thiserror::Error)]
 #[error("invalid value in the field {0}")]
-struct InvalidField(String);
+pub(super) struct InvalidField(String);
 
 /// The fields of a span, or of one of its events or links. VictoriaTraces stores all values as strings.
 #[derive(Default)]
 struct RowFields<'a>(BTreeMap<&'a str, &'a str>);
 
-impl TraceSource for VictoriaTracesSource {
-    const RESOLUTION: u64 = 1_000_000;
-    const SEARCHES_BY_END: bool = true;
-
-    async fn search(&self, query: &SearchQuery<'_>) -> Result<SearchPage, SourceError> {
-        let [start, end] = [query.window.start, query.window.end].map(|time| format_time(UnixNanos(time)));
-        // Rows without a span ID belong to the trace index or to the service graph.
-        let logsql = format!("_time:[{start}, {end}) span_id:* | limit {}", query.limit);
-        // Since 0.12, queries silently omit the last 30 seconds by default.
-        let params = [("query", logsql.as_str()), ("disable_latency_offset", "true")];
-        let body = self.0.get(QUERY_PATH, &params).await?;
-        let mut page = SearchPage::default();
-        for line in String::from_utf8_lossy(&body)
-            .lines()
-            .filter(|line| !line.trim().is_empty())
-        {
-            // An error that occurs after the response has begun is appended to it as text.
-            let row = serde_json::from_str::<BTreeMap<String, String>>(line);
-            let row = row.map_err(|error| self.0.invalid_response(QUERY_PATH, &error))?;
-            let fields = row.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-            page.parsed.push(read_span(&RowFields(fields.collect())));
-        }
-        page.results = page.parsed.spans.iter().map(span_key).collect();
-        Ok(page)
-    }
+/// Returns the tenant that a row belongs to, with which its stream ID begins.
+pub(super) fn row_tenant(row: &Row) -> Option<TenantId> {
+    let digits = row.get("_stream_id")?.get(..16)?;
+    u64::from_str_radix(digits, 16).ok().map(TenantId)
 }
 
-fn read_span(row: &RowFields<'_>) -> Result<Span, InvalidField> {
+pub(super) fn read_span(row: &Row) -> Result<Span, InvalidField> {
+    let row = RowFields(
+        row.iter()
+            .map(|(name, value)| (name.as_str(), value.as_str()))
+            .collect(),
+    );
     let events = row.items("event:").map(|event| read_event(&event));
     let links = row.items("link:").map(|link| read_link(&link));
     Ok(Span {
@@ -73,7 +58,7 @@ fn read_span(row: &RowFields<'_>) -> Result<Span, InvalidField> {
         status_code: StatusCode(row.parse("status_code")?),
         status_message: row.text("status_message"),
         resource: Arc::new(Resource {
-            attributes: row.attributes("resource_attr:"),
+            attributes: [row.attributes("resource_attr:"), row.extra_fields()].concat(),
             ..Resource::default()
         }),
         scope: Arc::new(InstrumentationScope {
@@ -125,7 +110,20 @@ impl<'a> RowFields<'a> {
 
     fn attributes(&self, prefix: &str) -> Vec<Attribute> {
         let fields = self.with_prefix(prefix);
-        fields.map(|(key, value)| Attribute::new(key, value)).collect()
+        fields
+            .map(|(key, text)| Attribute::new(key, restore_type(key, text)))
+            .collect()
+    }
+
+    /// Returns the fields that a sender has added with `extra_fields`. They become resource attributes that are
+    /// strings, as they do when it sends them to vt.
+    fn extra_fields(&self) -> Vec<Attribute> {
+        let is_extra = |name: &str| {
+            !SPAN_FIELD_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+                && !SPAN_FIELDS.split(' ').any(|field| field == name)
+        };
+        let fields = self.0.iter().filter(|(name, _)| is_extra(name));
+        fields.map(|(name, text)| Attribute::new(*name, *text)).collect()
     }
 
     /// Groups the fields of events or links by their index. It follows the name, as in `event:event_name:0`, or
@@ -151,13 +149,31 @@ impl<'a> RowFields<'a> {
 mod tests {
     use super::*;
 
+    fn row<'a>(fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> Row {
+        let own = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
+        fields.into_iter().map(own).collect()
+    }
+
+    #[test]
+    fn extra_fields_become_resource_attributes() {
+        let fields = [
+            ("_msg", "-"),
+            ("duration", "5"),
+            ("zone", "7"),
+            ("resource_attr:cpus", "2"),
+        ];
+        let span = read_span(&row(fields)).unwrap();
+        let expected = [Attribute::new("cpus", 2_i64), Attribute::new("zone", "7")];
+        assert_eq!(span.resource.attributes, expected);
+    }
+
     #[test]
     fn events_are_ordered_by_their_index_in_either_position() {
         for names in [
             ["event:event_name:10", "event:event_name:2", "event:event_attr:a:b:2"],
             ["event:10:event_name", "event:2:event_name", "event:2:event_attr:a:b"],
         ] {
-            let span = read_span(&RowFields(names.into_iter().zip(["last", "first", "x"]).collect())).unwrap();
+            let span = read_span(&row(names.into_iter().zip(["last", "first", "x"]))).unwrap();
             let events: Vec<&str> = span.events.iter().map(|event| &*event.name).collect();
             assert_eq!(events, ["first", "last"]);
             assert_eq!(span.events[0].attributes, [Attribute::new("a:b", "x")]);

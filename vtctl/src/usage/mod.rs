@@ -1,24 +1,35 @@
 //! `vtctl usage`: gets the storage usage from a vtselect or a vtsingle, and prints it as tables.
 
-use super::escaped_output::escape_line;
-use super::requests::query_string;
+mod tenants;
+
+use super::CliError;
+use super::connection::NodeHttpClient;
+use super::escaped_output::{escape_line, print_status};
+use super::requests::{self, query_string};
 use super::table::format_table;
 use super::tenant::TenantRef;
 use byte_unit::{Byte, UnitType};
 use clap::Args;
 use common_model::date::Date;
+use common_model::ids::TenantId;
 use common_server::api::usage::{DiskUsageSummary, UsageFigures, UsageResponse, UsageRowKey};
+use std::collections::BTreeSet;
 use std::time::Duration;
+use tenants::UsageReport;
 
 /// The first query that groups by a span attribute has to read blocks.
-pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
+
+const BY_TENANT: &str = "tenant";
+/// The highest limit that a node accepts.
+const MAX_ROWS: usize = 10_000;
 
 #[derive(Args, Clone, PartialEq, Eq, Debug)]
 pub(crate) struct UsageArguments {
     /// Group by tenant, service, operation, key (the size of each attribute), or an attribute name such as team
-    #[arg(default_value = "tenant")]
+    #[arg(default_value = BY_TENANT)]
     by: String,
-    /// Tenant id such as 1:0, or tenant name. Default: the user's own tenant, or 0:0
+    /// Tenant id such as 1:0, or tenant name. Default: all tenants that you may see
     #[arg(long, value_name = "TENANT")]
     pub(crate) tenant: Option<TenantRef>,
     /// Only spans with this value, such as service=shop. May be repeated
@@ -36,14 +47,63 @@ pub(crate) struct UsageArguments {
     step: Option<String>,
     /// Number of rows to show. The rest are summed in one row
     #[arg(long, default_value = "20", value_name = "NUMBER")]
-    limit: String,
+    limit: usize,
+}
+
+/// Returns the usage of the tenant that the arguments name, or else of all that the report by tenant lists.
+pub(crate) async fn fetch(
+    client: &NodeHttpClient,
+    addrs: &[String],
+    arguments: &UsageArguments,
+) -> Result<UsageReport, CliError> {
+    let get = async |query: &UsageArguments| -> Result<UsageResponse, CliError> {
+        let body = requests::get_with_timeout(client, addrs, &query.path(), REQUEST_TIMEOUT).await?;
+        Ok(serde_json::from_str(&body)?)
+    };
+    let mut listed: BTreeSet<TenantId> = BTreeSet::new();
+    if arguments.by != BY_TENANT && arguments.tenant.is_none() {
+        let rows = get(&arguments.for_tenant_list()).await?.rows;
+        listed.extend(rows.iter().filter_map(|row| row.key.value.parse::<TenantId>().ok()));
+    }
+    if let Some(first) = listed.pop_first() {
+        client.set_tenant(Some(TenantRef::Id(first)));
+    }
+    let mut report = UsageReport::new(get(arguments).await?);
+    // Relative times must not move on between the requests.
+    let same_range = UsageArguments {
+        start: report.response.start.map(|seconds| seconds.to_string()),
+        end: report.response.end.map(|seconds| seconds.to_string()),
+        ..arguments.clone()
+    };
+    for tenant in listed {
+        client.set_tenant(Some(TenantRef::Id(tenant)));
+        report.add(get(&same_range).await?, arguments.limit);
+    }
+    match report.tenants.as_slice() {
+        [] if arguments.tenant.is_none() => print_status("This covers all tenants that you may see."),
+        [] => print_status("This covers the tenants in the rows."),
+        [tenant] => print_status(&format!("This covers only tenant {tenant}.")),
+        tenants => print_status(&format!("This covers the tenants {}.", tenants.join(", "))),
+    }
+    Ok(report)
 }
 
 impl UsageArguments {
-    pub(crate) fn path(&self) -> String {
+    fn for_tenant_list(&self) -> Self {
+        Self {
+            by: BY_TENANT.to_owned(),
+            conditions: Vec::new(),
+            step: None,
+            limit: MAX_ROWS,
+            ..self.clone()
+        }
+    }
+
+    fn path(&self) -> String {
+        let limit = self.limit.to_string();
         let parameters = [
             ("by", Some(self.by.as_str())),
-            ("limit", Some(self.limit.as_str())),
+            ("limit", Some(limit.as_str())),
             ("start", self.start.as_deref()),
             ("end", self.end.as_deref()),
             ("step", self.step.as_deref()),
@@ -57,12 +117,18 @@ impl UsageArguments {
 /// A table row with its label.
 type LabeledFigures<'a> = (String, &'a UsageFigures);
 
-pub(crate) fn render(report: &UsageResponse) -> String {
+pub(crate) fn render(usage: &UsageReport) -> String {
+    let report = &usage.response;
     let mut rows: Vec<LabeledFigures<'_>> = report
         .rows
         .iter()
         .map(|row| (row_label(&row.key), &row.figures))
         .collect();
+    if usage.tenants.len() > 1 {
+        for ((label, _), tenant) in rows.iter_mut().zip(&usage.row_tenants) {
+            *label = format!("{label} ({tenant})");
+        }
+    }
     if let Some(others) = &report.others {
         rows.push((format!("({} more)", others.rows), &others.figures));
     }
@@ -193,6 +259,9 @@ total                   4.0GB  100.0%  0.40
 from               key                     bytes
 1970-01-02T00:00Z  a\\u001b[2J (of events)  1.5KB
 ";
-        assert_eq!(render(&serde_json::from_str(response).unwrap()), expected);
+        assert_eq!(
+            render(&UsageReport::new(serde_json::from_str(response).unwrap())),
+            expected
+        );
     }
 }
