@@ -72,7 +72,8 @@ pub(crate) enum ImportCommandError {
     )]
     SeveralTenants(String),
     #[error(
-        "cannot find the source's tenant {name:?} in vt: {reason}. Name the tenant that receives its spans with --tenant"
+        "cannot find the source's tenant {name:?} in vt: {reason}. Name the tenant that receives its spans \
+         with --tenant"
     )]
     UnknownTenantName { name: String, reason: String },
     #[error(

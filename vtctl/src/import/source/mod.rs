@@ -150,7 +150,8 @@ pub(super) async fn import(
         import_tenants(session, &TempoSource::new(client), &[pair], &window, limit).await?;
     }
     print(
-        "The source's API lists no tenants and counts no spans, so one tenant was imported, and no counts were compared.",
+        "The source's API lists no tenants and counts no spans, so one tenant was imported, and no counts \
+         were compared.",
     );
     Ok(Vec::new())
 }
