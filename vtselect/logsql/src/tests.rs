@@ -143,6 +143,20 @@ fn newer_syntax_is_accepted_where_it_is_unambiguous() {
             "* | running_stats (a) count(), first(b) offset 2 c",
             "* | running_stats by (a) count(*) as \"count(*)\", first(b) offset 2 as c",
         ),
+        (
+            "* | count() switch(case (a) as x, default y, if (b) z), sum(c) switch",
+            "* | stats count(*) if (a) as x, count(*) if (!(a or b)) as y, count(*) if (b) as z, sum(c) as switch",
+        ),
+        ("* | count() switch(default x)", "* | stats count(*) as x"),
+        (
+            "* | uniq a filter 'b c' hits",
+            "* | uniq by (a) filter \"b c\" with hits",
+        ),
+        (
+            "* | field_values (a) filter b limit 2",
+            "* | field_values a filter b limit 2",
+        ),
+        ("* | field_names filter b c", "* | field_names filter b as c"),
         ("* | total_stats sum(a) s", "* | total_stats sum(a) as s"),
         (
             "* | set_stream_fields if (a) b, c*",
@@ -299,4 +313,12 @@ fn a_filter_has_no_pipes() {
         parse_filter("a | filter b", &CONTEXT).map(|filter| filter.to_string()),
         Ok("a b".to_owned())
     );
+}
+
+#[test]
+fn nested_switches_cannot_grow_exponentially() {
+    let nest = |inner: String, _| format!("* | count() switch(case (a:in({inner} | fields x)) x, default y)");
+    assert!(parse_query(&(0..3).fold("*".to_owned(), nest), &CONTEXT).is_ok());
+    let error = parse_query(&(0..16).fold("*".to_owned(), nest), &CONTEXT).expect_err("too many copies");
+    assert!(error.to_string().contains("which have copies of them"), "{error}");
 }

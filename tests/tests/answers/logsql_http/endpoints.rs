@@ -320,6 +320,11 @@ pub fn stats_query_returns_vectors(target: &LogsqlTarget) {
         sparse.body,
         r#"{"status":"success","data":{"resultType":"vector","result":[{"metric":{"__name__":"m"},"value":[1,"NaN"]}]}}"#
     );
+    let query = "name:test-span | stats count() n, row_max(duration, duration) slowest | limit 100";
+    assert_eq!(
+        target.get("stats_query", &[("query", query)]).json()["data"]["result"][0]["metric"],
+        json!({"__name__": "n", "slowest": r#"{"duration":"700000000"}"#})
+    );
     // The end of the range is exclusive.
     let rate = target.get(
         "stats_query",
@@ -414,7 +419,7 @@ pub fn pipes_run_over_rows(target: &LogsqlTarget) {
         ),
         (
             "name:test-span | stats row_max(duration, name, duration) slowest",
-            vec![r#"{"slowest":"{\"duration\":\"700000000\",\"name\":\"test-span\"}"}"#],
+            vec![r#"{"slowest":"{\"name\":\"test-span\",\"duration\":\"700000000\"}"}"#],
         ),
         (
             "* | stats by (name) count() c | filter c:>1 | format \"<name>!\" as shown | fields shown, c",

@@ -74,7 +74,7 @@ pub fn errors_of_statistics_are_json(target: &LogsqlTarget) {
     for (query, text) in [
         ("foo:(", "cannot parse query [foo:(]"),
         ("*", "missing `| stats ...` pipe in the query [*]"),
-        ("* | count() n | limit 1", "pipe cannot be put after"),
+        ("* | count() n | sample 2", "pipe cannot be put after"),
         (
             "* | stream_context before 1 | count()",
             "pipe `stream_context` is not supported",

@@ -14,8 +14,8 @@ const MAX_DEPTH: u32 = 100;
 /// Parser steps allowed per token before a query is rejected. Only deliberately ambiguous input needs more than a few.
 const STEPS_PER_TOKEN: usize = 10;
 
-/// Maximum total number of tokens in copies of global filters. Each subquery gets a copy, so without a limit, a short
-/// query that nests global filters and subqueries could exhaust memory.
+/// Maximum total number of tokens in the copies that subqueries get of global filters, and `switch` of its cases.
+/// Without a limit, a short query that nests these could exhaust memory.
 const MAX_COPIED_TOKENS: usize = 1 << 18;
 
 /// Maximum number of tokens on either side of a position that typo detection inspects.
@@ -41,7 +41,7 @@ pub(super) struct LogsqlCursor<'q> {
     pub(super) context: ParseContext,
     /// Options of the enclosing queries, innermost last, each with the number of tokens in its global filter.
     pub(super) options: Vec<(LogsqlQueryOptions, usize)>,
-    /// Number of tokens in all copies of global filters made so far.
+    /// Number of tokens in all copies made so far: see [`MAX_COPIED_TOKENS`].
     pub(super) copied_tokens: usize,
     /// The kind of rows that a filter at this position applies to.
     pub(super) row_kind: RowKind,
@@ -201,9 +201,9 @@ impl<'q> LogsqlCursor<'q> {
     /// Fails if parsing exceeded its step or memory limit. Any other error is then only a consequence of that.
     pub(super) fn check_limits(&self) -> Result<()> {
         if self.copied_tokens > MAX_COPIED_TOKENS {
-            return Err(
-                self.error("expected a shorter 'global_filter' or fewer subqueries, each of which has a copy of it")
-            );
+            return Err(self.error(
+                "expected a shorter 'global_filter' or 'switch', or fewer subqueries, which have copies of them",
+            ));
         }
         if self.steps_left > 0 {
             Ok(())

@@ -28,18 +28,20 @@ pub(super) fn filter(c: &mut LogsqlCursor<'_>) -> Result<LogsqlFilter> {
 
 /// Parses an optional `if (filter)`. `if ()` is always true.
 pub(super) fn condition(c: &mut LogsqlCursor<'_>) -> Result<Option<LogsqlFilter>> {
-    if !c.eat("if") {
-        return Ok(None);
-    }
+    c.eat("if").then(|| filter_in_parens(c)).transpose()
+}
+
+/// Parses `(filter)`. Empty parentheses match every row.
+pub(super) fn filter_in_parens(c: &mut LogsqlCursor<'_>) -> Result<LogsqlFilter> {
     c.expect("(")?;
     if c.eat(")") {
-        return Ok(Some(LogsqlFilter::Any));
+        return Ok(LogsqlFilter::Any);
     }
     let first_typo = c.typo_count();
     let condition = c.nested(filter)?;
     c.downgrade_typos_from(first_typo);
     c.expect(")")?;
-    Ok(Some(condition))
+    Ok(condition)
 }
 
 /// Parses conjunctions joined by `or`.

@@ -8,8 +8,8 @@ use common_plan::query::{
 };
 
 use super::filter;
-use crate::ast::pipes::{StatsGroupBy, StatsPipe};
-use crate::ast::{FieldPattern, StatsFunc};
+use crate::ast::pipes::{StatsCall, StatsGroupBy, StatsPipe};
+use crate::ast::{FieldPattern, FieldTest, LogsqlFilter, StatsFunc};
 use crate::exec::pipes::CountedTuples;
 use crate::exec::stats::{StatsFunction, build_function};
 use crate::exec::{ArcStr, RowBlock};
@@ -24,6 +24,8 @@ const GROUPS_PER_BATCH: usize = 1_024;
 /// An aggregate query for storage, with the information needed to convert its groups to rows.
 pub struct AggregatePushdown {
     pub query: AggregateQuery,
+    /// See [`StatsPipe::time_bucket_seconds`].
+    pub time_bucket_seconds: Option<f64>,
     pub(super) by: Vec<GroupByField>,
     pub(super) results: Vec<StatsResultColumn>,
     /// True if the last function sums the sampling weights. Each row gets their mean as its weight.
@@ -61,9 +63,9 @@ impl AggregatePushdown {
         let mut functions: Vec<AggregateFunction> = Vec::new();
         let mut results = Vec::with_capacity(stats.calls.len());
         for call in &stats.calls {
-            let condition = match &call.condition {
+            let condition = match rows_of_call(call) {
                 None => None,
-                Some(condition) => Some(filter::push_down(condition)?),
+                Some(condition) => Some(filter::push_down(&condition)?),
             };
             let (kind, columns) = push_down_function(&call.func)?;
             let pushed = AggregateFunction {
@@ -91,6 +93,7 @@ impl AggregatePushdown {
         }
         Some(Self {
             query: AggregateQuery { by: keys, functions },
+            time_bucket_seconds: stats.time_bucket_seconds(),
             by,
             results,
             has_weights: false,
@@ -107,6 +110,7 @@ impl AggregatePushdown {
                 by: keys,
                 functions: vec![count],
             },
+            time_bucket_seconds: None,
             by,
             results: Vec::new(),
             has_weights: false,
@@ -347,15 +351,29 @@ fn resolve_group_key<'f>(
 }
 
 /// True if storage buckets the values of `field` in the same way as the LogsQL pipes. That is not so for timestamp
-/// columns with calendar buckets, where storage uses the time and the pipes use its string form. Nor is it for the
-/// status, which storage leaves out of the buckets if it is unset.
+/// columns with calendar or fractional buckets, where storage uses the time and the pipes use its string form. Nor is
+/// it for the status, which storage leaves out of the buckets if it is unset.
 fn has_same_buckets(field: &LogsqlField, bucket: &BucketSpec) -> bool {
     let is_time = |column: Column| GroupKey { column, bucket: None }.is_time();
+    let is_whole_number = matches!(bucket.size, BucketSize::Number(_)) && !bucket.is_fractional();
     match field {
         LogsqlField::Column(column) if is_status(column) => false,
-        LogsqlField::Column(column) => matches!(bucket.size, BucketSize::Number(_)) || !is_time(column.clone()),
+        LogsqlField::Column(column) => is_whole_number || !is_time(column.clone()),
         _ => true,
     }
+}
+
+/// Returns the filter for the rows that a call uses. `row_any` only picks a row that has one of its fields.
+fn rows_of_call(call: &StatsCall) -> Option<LogsqlFilter> {
+    let fields = match &call.func {
+        StatsFunc::RowAny(f) if !f.fields.iter().any(FieldPattern::is_all) => &f.fields,
+        _ => return call.condition.clone(),
+    };
+    let has_value =
+        |field: &FieldPattern| LogsqlFilter::Field(field.as_str().to_owned(), FieldTest::Prefix(String::new()));
+    let mut filters = vec![LogsqlFilter::or(fields.iter().map(has_value).collect())];
+    filters.extend(call.condition.clone());
+    Some(LogsqlFilter::and(filters))
 }
 
 /// True if the function returns a value of `_time`.

@@ -22,7 +22,7 @@ use common_model::ids::TenantId;
 use common_model::span::sampling::SamplingRules;
 use common_plan::query::{QueryPlan, QueryShape, RowProjection, RowsQuery};
 
-use super::ast::pipes::{FacetsPipe, NamedResultPipe};
+use super::ast::pipes::{FacetsPipe, FieldNamesPipe};
 use super::ast::{LogsqlFilter, LogsqlQuery, Pipe};
 use super::exec::ExecError;
 use super::fields::LogsqlField;
@@ -66,7 +66,8 @@ impl PlannedQuery<'_> {
         };
         let is_column = matches!(LogsqlField::resolve(&values.field), LogsqlField::Column(_));
         let limit = usize::try_from(values.limit).ok()?;
-        (is_column && limit > 0 && self.pipes.is_empty()).then(|| limit.saturating_mul(MAX_GROUPS_PER_VALUE))
+        let returns_all_values = values.filter.is_empty() && self.pipes.is_empty();
+        (is_column && limit > 0 && returns_all_values).then(|| limit.saturating_mul(MAX_GROUPS_PER_VALUE))
     }
 
     /// Extends the plan so that rows carry their weights: that of downsampling, and that of sampling if there are rules.
@@ -119,7 +120,7 @@ pub enum PipelineSource {
     /// Groups with their span counts, from which this pipe (`uniq`, `top` or `field_values`) builds its rows.
     Counts(AggregatePushdown, Pipe),
     /// The names of all fields, each with its count. The plan's shape is not used.
-    FieldNames(NamedResultPipe),
+    FieldNames(FieldNamesPipe),
     /// The values of all fields, counted field by field. The plan's shape is not used.
     Facets(FacetsPipe),
 }

@@ -4,10 +4,11 @@
 //! All of them are pure and independent of query execution.
 
 mod add_filters;
+mod bucket_offsets;
 mod missing;
+mod sort_fields;
 mod stats_query;
 mod time_range;
-mod time_zones;
 mod typed_values;
 
 pub use stats_query::{StatsColumns, StatsQueryError};
@@ -40,6 +41,7 @@ impl LogsqlQuery {
     pub fn adapt_to_spans(&mut self) -> Result<(), InvalidComparison> {
         self.skip_missing_values();
         self.treat_offsets_as_time_zones();
+        self.name_sort_fields();
         self.exclude_relative_range_starts();
         self.normalize_field_values()
     }

@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 
 use super::TIME;
-use crate::ast::pipes::{FieldListPipe, FieldMappingPipe, StatsGroupBy, StatsPipe};
+use crate::ast::pipes::{FieldMappingPipe, StatsGroupBy, StatsPipe};
 use crate::ast::{FieldPattern, LogsqlQuery, Pipe, StatsFunc};
 use crate::value::format_duration;
 
 /// The result columns of a stats query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StatsColumns {
-    /// The columns that identify a series, in the order of `by`.
+    /// The columns that identify a series: those of `by`, example rows, and texts that later pipes add.
     pub labels: Vec<String>,
     /// The columns that hold numbers.
     pub metrics: BTreeSet<String>,
@@ -43,23 +43,13 @@ pub enum StatsQueryError {
         /// The query.
         query: String,
     },
-    /// A label would be dropped or overwritten.
-    #[error("the {field:?} field cannot be dropped or overridden at {pipe:?} in the query [{query}]")]
-    LabelLost {
-        /// The label.
-        field: String,
-        /// The pipe.
-        pipe: String,
-        /// The query.
-        query: String,
-    },
+    /// The rows of a range query would lose their time.
+    #[error("the `_time` field cannot be dropped or overridden after `stats` in the range query [{0}]")]
+    TimeLost(String),
     /// No numeric column remains.
     #[error("missing metric fields in the results of query [{0}]: it needs a number, such as count()")]
     NoMetrics(String),
 }
-
-/// The name of a label that a pipe would drop or overwrite.
-struct LostLabel(String);
 
 /// Whether a field is copied or renamed.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -73,6 +63,12 @@ enum FieldMappingKind {
 impl LogsqlQuery {
     /// Returns the result columns of an instant stats query.
     pub fn stats_columns(&self) -> Result<StatsColumns, StatsQueryError> {
+        self.columns_after_stats(|pipe| matches!(pipe, Pipe::Limit(_) | Pipe::Offset(_)))
+    }
+
+    /// Follows the columns from the last `stats` to the end of the query. `is_also_allowed` selects further pipes, which
+    /// must not change the columns.
+    fn columns_after_stats(&self, is_also_allowed: impl Fn(&Pipe) -> bool) -> Result<StatsColumns, StatsQueryError> {
         let stats = |pipe: &Pipe| match pipe {
             Pipe::Stats(stats) => Some(stats.clone()),
             _ => None,
@@ -81,8 +77,7 @@ impl LogsqlQuery {
         let (stats, after) = last
             .and_then(|last| Some((self.pipes.get(last).and_then(stats)?, self.pipes.get(last + 1..)?)))
             .ok_or_else(|| StatsQueryError::NoStats(self.to_string()))?;
-        let mut columns = StatsColumns::from_stats(&stats)
-            .map_err(|lost| self.label_lost_error(lost, &Pipe::Stats(stats.clone())))?;
+        let mut columns = StatsColumns::from_stats(&stats);
         for pipe in after {
             if !columns.is_grouping_compatible(pipe) {
                 return Err(StatsQueryError::GroupingMismatch {
@@ -91,17 +86,12 @@ impl LogsqlQuery {
                     query: self.to_string(),
                 });
             }
-            match columns.apply(pipe) {
-                Some(result) => result.map_err(|lost| self.label_lost_error(lost, pipe))?,
-                None => {
-                    let pipe = pipe.to_string();
-                    let stats = Pipe::Stats(stats).to_string();
-                    return Err(StatsQueryError::PipeAfterStats {
-                        pipe,
-                        stats,
-                        query: self.to_string(),
-                    });
-                }
+            if !is_also_allowed(pipe) && !columns.apply(pipe) {
+                return Err(StatsQueryError::PipeAfterStats {
+                    pipe: pipe.to_string(),
+                    stats: Pipe::Stats(stats).to_string(),
+                    query: self.to_string(),
+                });
             }
         }
         if columns.metrics.is_empty() {
@@ -131,14 +121,12 @@ impl LogsqlQuery {
                 _ => {}
             }
         }
-        self.stats_columns()
-    }
-
-    fn label_lost_error(&self, lost: LostLabel, pipe: &Pipe) -> StatsQueryError {
-        StatsQueryError::LabelLost {
-            field: lost.0,
-            pipe: pipe.to_string(),
-            query: self.to_string(),
+        // `limit` and `offset` would count the rows of all steps together.
+        let columns = self.columns_after_stats(|_| false)?;
+        if columns.labels.iter().any(|label| label == TIME) {
+            Ok(columns)
+        } else {
+            Err(StatsQueryError::TimeLost(self.to_string()))
         }
     }
 }
@@ -159,47 +147,41 @@ fn partition_by_time(partition_by: &mut Vec<String>) {
     }
 }
 
-/// True if the function returns rows or lists, which cannot be metric values.
-fn returns_non_numeric(func: &StatsFunc) -> bool {
-    matches!(
-        func,
-        StatsFunc::JsonValues(_)
-            | StatsFunc::RowAny(_)
-            | StatsFunc::RowMax(_)
-            | StatsFunc::RowMin(_)
-            | StatsFunc::UniqValues(_)
-            | StatsFunc::Values(_)
-    )
-}
-
 impl StatsColumns {
-    fn from_stats(stats: &StatsPipe) -> Result<Self, LostLabel> {
+    fn from_stats(stats: &StatsPipe) -> Self {
         let mut columns = Self {
             labels: Vec::with_capacity(stats.by.len()),
             metrics: BTreeSet::new(),
         };
         for by in &stats.by {
-            // A field that is listed twice produces a single column.
-            if !columns.labels.contains(&by.field) {
-                columns.labels.push(by.field.clone());
+            columns.add_label(&by.field);
+        }
+        for call in &stats.calls {
+            match call.func {
+                StatsFunc::RowAny(_) | StatsFunc::RowMax(_) | StatsFunc::RowMin(_) => columns.add_label(&call.result),
+                // A list cannot be the value of a series.
+                StatsFunc::JsonValues(_) | StatsFunc::UniqValues(_) | StatsFunc::Values(_) => {}
+                _ => columns.add_metric(&call.result),
             }
         }
-        let mut numeric_calls = stats.calls.iter().filter(|call| !returns_non_numeric(&call.func));
-        numeric_calls.try_for_each(|call| columns.add_metric(&call.result))?;
-        Ok(columns)
+        columns
     }
 
-    fn add_metric(&mut self, field: &str) -> Result<(), LostLabel> {
-        self.ensure_labels_kept(|label| label != field)?;
+    fn add_metric(&mut self, field: &str) {
+        self.labels.retain(|label| label != field);
         self.metrics.insert(field.to_owned());
-        Ok(())
     }
 
-    fn ensure_labels_kept(&self, keep: impl Fn(&str) -> bool) -> Result<(), LostLabel> {
-        match self.labels.iter().find(|label| !keep(label)) {
-            Some(label) => Err(LostLabel(label.clone())),
-            None => Ok(()),
+    fn add_label(&mut self, field: &str) {
+        self.metrics.remove(field);
+        if !self.labels.iter().any(|label| label == field) {
+            self.labels.push(field.to_owned());
         }
+    }
+
+    fn retain(&mut self, keep: impl Fn(&str) -> bool) {
+        self.labels.retain(|label| keep(label));
+        self.metrics.retain(|metric| keep(metric));
     }
 
     /// True if the pipe's grouping is compatible with the series. `running_stats` must aggregate each series
@@ -216,69 +198,52 @@ impl StatsColumns {
         }
     }
 
-    /// Applies the pipe's effect on the columns. Returns `None` if the pipe changes the shape of the result.
-    fn apply(&mut self, pipe: &Pipe) -> Option<Result<(), LostLabel>> {
-        Some(match pipe {
-            Pipe::Filter(_) | Pipe::First(_) | Pipe::Last(_) | Pipe::Sort(_) => Ok(()),
-            Pipe::Math(math) => math.entries.iter().try_for_each(|entry| self.add_metric(&entry.result)),
+    /// Applies the pipe's effect on the columns. Returns false if the pipe changes the shape of the result.
+    fn apply(&mut self, pipe: &Pipe) -> bool {
+        match pipe {
+            Pipe::Filter(_) => {}
+            Pipe::Sort(sort) => sort.rank.iter().for_each(|rank| self.add_metric(rank)),
+            Pipe::First(rows) | Pipe::Last(rows) => rows.rank.iter().for_each(|rank| self.add_metric(rank)),
+            Pipe::Math(math) => math.entries.iter().for_each(|entry| self.add_metric(&entry.result)),
             Pipe::RunningStats(stats) | Pipe::TotalStats(stats) => {
-                stats.calls.iter().try_for_each(|call| self.add_metric(&call.result))
+                stats.calls.iter().for_each(|call| self.add_metric(&call.result));
             }
-            Pipe::Fields(fields) => self.retain_fields(|field, _| fields.matches(field), fields),
-            Pipe::Delete(fields) => self.retain_fields(|field, _| !fields.matches(field), fields),
+            Pipe::Fields(fields) => self.retain(|field| fields.matches(field)),
+            Pipe::Delete(fields) => self.retain(|field| !fields.matches(field)),
             Pipe::Copy(mapping) => self.apply_mapping(mapping, FieldMappingKind::Copy),
             Pipe::Rename(mapping) => self.apply_mapping(mapping, FieldMappingKind::Rename),
             Pipe::Format(format) => self.add_label(&format.result),
-            _ => return None,
-        })
+            Pipe::UnpackJson(unpack) if are_names(&unpack.fields) => {
+                for field in &unpack.fields {
+                    self.add_label(&format!("{}{}", unpack.result_prefix, field.as_str()));
+                }
+            }
+            _ => return false,
+        }
+        true
     }
 
-    fn retain_fields(
-        &mut self,
-        keep: impl Fn(&str, &FieldListPipe) -> bool,
-        fields: &FieldListPipe,
-    ) -> Result<(), LostLabel> {
-        self.ensure_labels_kept(|label| keep(label, fields))?;
-        self.metrics.retain(|metric| keep(metric, fields));
-        Ok(())
-    }
-
-    fn add_label(&mut self, field: &str) -> Result<(), LostLabel> {
-        self.ensure_labels_kept(|label| label != field)?;
-        self.metrics.remove(field);
-        self.labels.push(field.to_owned());
-        Ok(())
-    }
-
-    fn apply_mapping(&mut self, mapping: &FieldMappingPipe, kind: FieldMappingKind) -> Result<(), LostLabel> {
-        mapping
-            .pairs
-            .iter()
-            .try_for_each(|(from, to)| self.map_pair(from, to, kind))
-    }
-
-    fn map_pair(&mut self, from: &FieldPattern, to: &FieldPattern, kind: FieldMappingKind) -> Result<(), LostLabel> {
-        self.ensure_labels_kept(|label| !to.matches(label))?;
-        for index in 0..self.labels.len() {
-            let Some(label) = self.labels.get_mut(index).filter(|label| from.matches(label)) else {
-                continue;
-            };
-            let target = from.rename(to, label);
-            match kind {
-                FieldMappingKind::Rename => *label = target,
-                FieldMappingKind::Copy => self.labels.push(target),
+    fn apply_mapping(&mut self, mapping: &FieldMappingPipe, kind: FieldMappingKind) {
+        for (from, to) in &mapping.pairs {
+            let target = |field: &String| from.matches(field).then(|| from.rename(to, field));
+            let labels: Vec<String> = self.labels.iter().filter_map(target).collect();
+            let metrics: Vec<String> = self.metrics.iter().filter_map(target).collect();
+            if kind == FieldMappingKind::Rename {
+                self.retain(|field| !from.matches(field));
+            }
+            for label in &labels {
+                self.add_label(label);
+            }
+            for metric in &metrics {
+                self.add_metric(metric);
             }
         }
-        for metric in std::mem::take(&mut self.metrics) {
-            if from.matches(&metric) {
-                self.metrics.insert(from.rename(to, &metric));
-            }
-            if !(to.matches(&metric) || kind == FieldMappingKind::Rename && from.matches(&metric)) {
-                self.metrics.insert(metric);
-            }
-        }
-        Ok(())
     }
+}
+
+/// True if the patterns name their fields. An empty list stands for all fields.
+fn are_names(fields: &[FieldPattern]) -> bool {
+    !fields.is_empty() && fields.iter().all(|field| field.prefix().is_none())
 }
 
 #[cfg(test)]
@@ -316,9 +281,22 @@ mod tests {
             ("* | by (x, x) count() c", vec!["x"], vec!["c"]),
             (
                 "* | row_any(a) r, uniq_values(a) u, max(a) m | format '<r>' as l",
-                vec!["l"],
+                vec!["r", "l"],
                 vec!["m"],
             ),
+            (
+                "* | count() c, row_max(a, b) r | unpack_json from r fields (b) | rm r",
+                vec!["b"],
+                vec!["c"],
+            ),
+            ("* | by (x) count() c | offset 1 | limit 5", vec!["x"], vec!["c"]),
+            (
+                "* | by (x) count() c | first by (c) rank r | rm x",
+                vec![],
+                vec!["c", "r"],
+            ),
+            ("* | by (x) count() c | format 'a<x>' as x", vec!["x"], vec!["c"]),
+            ("* | by (x) count() c | math 1 as x", vec![], vec!["c", "x"]),
             (
                 "* | by (x) count() c | running_stats by (x) sum(c) r | total_stats sum(c) t | math c / t as p",
                 vec!["x"],
@@ -337,7 +315,8 @@ mod tests {
     fn rejects_pipes_that_break_series() {
         for (query, text) in [
             ("foo", "missing `| stats ...` pipe in the query [foo]"),
-            ("* | count() | limit 5", "the \"limit 5\" pipe cannot be put after"),
+            ("* | count() | sample 5", "the \"sample 5\" pipe cannot be put after"),
+            ("* | count() c | unpack_json from c", "pipe cannot be put after"),
             (
                 "* | by (x) count() c | running_stats sum(c) r",
                 "must have the same fields in `by`",
@@ -346,8 +325,6 @@ mod tests {
                 "* | by (x) count() c | total_stats by (y) sum(c) r",
                 "must have the same",
             ),
-            ("* | by (x) count() | rm x", "\"x\" field cannot be dropped"),
-            ("* | by (x) count() | math 1 as x", "\"x\" field cannot be dropped"),
             ("* | by (x) count() c | mv x c", "missing metric fields"),
             ("* | count() c | fields d", "missing metric fields"),
             ("* | by (x) row_any(a) r", "it needs a number"),
@@ -380,11 +357,13 @@ mod tests {
             query.to_string(),
             "* | fields a, _time | first 3 by (a) | stats by (a, _time:1) count(*) as n | fields a, n, _time"
         );
-        assert!(
-            parse_query("* | count() | rm _time", &ParseContext::at(0))
-                .expect("valid")
-                .stats_columns_by_step(1, 0)
-                .is_err()
-        );
+        for (text, reason) in [
+            ("* | count() | rm _time", "`_time` field cannot be dropped"),
+            ("* | count() | limit 5", "pipe cannot be put after"),
+        ] {
+            let mut query = parse_query(text, &ParseContext::at(0)).expect(text);
+            let error = query.stats_columns_by_step(1, 0).expect_err(text).to_string();
+            assert!(error.contains(reason), "{text}: {error}");
+        }
     }
 }

@@ -98,9 +98,11 @@ async fn respond(api: &LogsqlApi, args: LogsqlArgs, kind: ListingKind) -> Result
             } else {
                 0
             };
-            query
-                .pipes
-                .push(Pipe::FieldValues(pipes::FieldValuesPipe { field, limit }));
+            query.pipes.push(Pipe::FieldValues(pipes::FieldValuesPipe {
+                field,
+                filter: String::new(),
+                limit,
+            }));
         }
         ListingKind::FieldNames => query.pipes.push(parse_internal_pipe("field_names")?),
         ListingKind::LabelNames => query.pipes.push(parse_internal_pipe(&label_count_pipe())?),

@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use super::LogsqlEngine;
 use super::engine::PlanAnnotations;
 use vtselect_logsql::ast::Pipe;
-use vtselect_logsql::ast::pipes::{FacetsPipe, NamedResultPipe};
-use vtselect_logsql::exec::pipes::{CountedTuples, FacetsBuilder};
-use vtselect_logsql::exec::{ArcStr, ExecContext, ExecError, RowBlock, RowBlockSink, RowDemand};
+use vtselect_logsql::ast::pipes::{FacetsPipe, FieldNamesPipe};
+use vtselect_logsql::exec::pipes::{CountedTuples, FacetsBuilder, field_name_rows};
+use vtselect_logsql::exec::{ArcStr, ExecContext, ExecError, RowBlockSink, RowDemand};
 use vtselect_logsql::fields::{MESSAGE, STATUS_CODE, STREAM, STREAM_ID, StreamNameCache, TIME, column_name};
 use vtselect_logsql::plan::{AggregatePushdown, start_time_column};
 
@@ -30,7 +30,7 @@ impl LogsqlEngine {
     pub(super) fn field_names(
         &self,
         plan: QueryPlan,
-        pipe: &NamedResultPipe,
+        pipe: &FieldNamesPipe,
         push: &mut RowBlockSink<'_>,
     ) -> Result<(), ExecError> {
         let columns = self.count_columns(&plan)?;
@@ -41,13 +41,7 @@ impl LogsqlEngine {
         if spans > 0 {
             hits.extend([TIME, STREAM, STREAM_ID, MESSAGE, STATUS_CODE].map(|name| (name.into(), spans)));
         }
-        let mut rows = RowBlock::new(hits.len());
-        rows.set(&pipe.result, hits.keys().cloned().collect());
-        rows.set(
-            pipe.hits_field(),
-            hits.values().map(|hits| hits.to_string().into()).collect(),
-        );
-        push(rows).map(drop)
+        push(field_name_rows(pipe, hits)).map(drop)
     }
 
     /// Emits the most frequent values of every field that does not have too many distinct values.

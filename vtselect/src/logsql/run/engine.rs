@@ -530,7 +530,7 @@ impl PipelineInput<'_> {
             ..self.engine.hints
         };
         let (groups, _account) = self.engine.with_hints(hints).fetch_groups(plan, self.explain())?;
-        let seconds = self.context.rate_seconds;
+        let seconds = grouping.time_bucket_seconds.unwrap_or(self.context.rate_seconds);
         let groups = match self.planned.pipes.first() {
             Some(Pipe::Sort(sort)) => grouping.top_groups(groups, sort, seconds, &self.context.query)?,
             _ => groups,

@@ -74,6 +74,12 @@ impl BucketSpec {
         parse_measure(s)
     }
 
+    /// True if the size or the offset has a fraction, so that a bucket of integers may start between two of them.
+    pub fn is_fractional(&self) -> bool {
+        let has_fraction = |number: f64| number.fract().abs() > 0.0;
+        has_fraction(self.offset) || matches!(self.size, BucketSize::Number(size) if has_fraction(size))
+    }
+
     /// The start of the bucket of a time.
     pub fn truncate_time(&self, ns: i64) -> i64 {
         truncate_timestamp(ns, self.size, self.offset as i64)
@@ -96,7 +102,7 @@ impl BucketSpec {
         }
         let size = self.size.integer_width();
         let offset = self.offset as i64;
-        let text = if let Some(n) = parse_int(value) {
+        let text = if let Some(n) = parse_int(value).filter(|_| !self.is_fractional()) {
             truncate_i64(n, size, offset).to_string()
         } else if let Some(f) = parse_float(value) {
             format_float(self.truncate_number(f))
@@ -170,9 +176,10 @@ pub fn truncate_timestamp(ns: i64, size: BucketSize, offset: i64) -> i64 {
     }
 }
 
+/// `size` must be positive.
 fn truncate_ipv4(address: u32, size: i64, offset: i64) -> u32 {
-    let size = u64::try_from(size).unwrap_or(1);
-    let offset = u64::try_from(offset).unwrap_or(0);
+    let offset = offset.rem_euclid(size).unsigned_abs();
+    let size = size.unsigned_abs();
     u32::try_from(truncate_u64(u64::from(address), size, offset)).unwrap_or(u32::MAX)
 }
 
@@ -253,6 +260,11 @@ mod tests {
         for (size, offset, value, expected) in [
             ("100", "", "-1", "-100"),
             ("0.1", "", "1.312", "1.3"),
+            ("0.1", "", "7", "7"),
+            ("1.5", "", "2", "1.5"),
+            ("1.5", "", "4", "3"),
+            ("10", "0.5", "10", "0.5"),
+            ("/24", "-5", "1.2.3.4", "1.2.2.251"),
             ("1m", "", "2024-05-06T07:08:09.5Z", "2024-05-06T07:08:00Z"),
             ("month", "4h", "2025-01-31T23:20:30Z", "2025-01-01T04:00:00Z"),
             ("week", "", "1970-01-01T00:00:00Z", "1969-12-29T00:00:00Z"),

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use crate::ast::pipes::NamedResultPipe;
+use crate::ast::pipes::FieldNamesPipe;
 use crate::exec::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
 pub(super) struct FieldNamesExec {
-    args: NamedResultPipe,
+    args: FieldNamesPipe,
     hits: BTreeMap<ArcStr, u64>,
     memory: MemoryReservation,
 }
 
 impl FieldNamesExec {
-    pub(super) fn new(args: &NamedResultPipe, memory: MemoryReservation) -> Self {
+    pub(super) fn new(args: &FieldNamesPipe, memory: MemoryReservation) -> Self {
         Self {
             args: args.clone(),
             hits: BTreeMap::new(),
@@ -39,12 +39,18 @@ impl PipeExec for FieldNamesExec {
     }
 
     fn finish(&mut self, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
-        let mut rows = RowBlock::new(self.hits.len());
-        rows.set(&self.args.result, self.hits.keys().cloned().collect());
-        rows.set(
-            self.args.hits_field(),
-            self.hits.values().map(|hits| ArcStr::from(hits.to_string())).collect(),
-        );
-        out(rows).map(drop)
+        out(field_name_rows(&self.args, std::mem::take(&mut self.hits))).map(drop)
     }
+}
+
+/// Builds the result of `field_names` from the row count of each field.
+pub fn field_name_rows(args: &FieldNamesPipe, mut hits: BTreeMap<ArcStr, u64>) -> RowBlock {
+    hits.retain(|name, _| name.contains(&args.filter));
+    let mut rows = RowBlock::new(hits.len());
+    rows.set(&args.result, hits.keys().cloned().collect());
+    rows.set(
+        args.hits_field(),
+        hits.values().map(|hits| ArcStr::from(hits.to_string())).collect(),
+    );
+    rows
 }

@@ -14,7 +14,6 @@ mod extract;
 mod extract_regexp;
 mod facets;
 mod field_names;
-mod field_values;
 mod fields;
 mod filter;
 mod format;
@@ -51,6 +50,7 @@ mod unroll;
 
 pub use condition::distinct_subquery_values;
 pub use facets::FacetsBuilder;
+pub use field_names::field_name_rows;
 
 use super::{ExecContext, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink};
 use crate::ast::Pipe as PipeNode;
@@ -78,10 +78,8 @@ pub fn emit_from_counts(
     let memory = MemoryReservation::new(&context.query, node.name());
     match node {
         PipeNode::Top(args) => top::emit_from_counts(args, counted, memory, out),
-        PipeNode::Uniq(args) => uniq::emit_from_counts(args.hits.as_deref(), args.limit, counted, out),
-        PipeNode::FieldValues(args) => {
-            uniq::emit_from_counts(Some(field_values::hits_field(args)), args.limit, counted, out)
-        }
+        PipeNode::Uniq(args) => uniq::emit_from_counts(args, counted, out),
+        PipeNode::FieldValues(args) => uniq::emit_from_counts(&args.to_uniq(), counted, out),
         other => Err(ExecError::Unsupported(format!("pipe `{}` over counts", other.name()))),
     }
 }
@@ -103,7 +101,7 @@ pub(super) fn build(node: &PipeNode, context: &ExecContext) -> Result<Box<dyn Pi
         PipeNode::ExtractRegexp(args) => block_if(args, condition(&args.condition)?, extract_regexp::apply),
         PipeNode::Facets(args) => Box::new(facets::FacetsExec::new(args, memory())),
         PipeNode::FieldNames(args) => Box::new(field_names::FieldNamesExec::new(args, memory())),
-        PipeNode::FieldValues(args) => Box::new(field_values::new(args, memory())),
+        PipeNode::FieldValues(args) => Box::new(uniq::UniqExec::new(&args.to_uniq(), memory())),
         PipeNode::Fields(args) => block(args, fields::apply),
         PipeNode::Filter(args) => Box::new(filter::FilterExec::new(args, context)?),
         PipeNode::First(args) => sort::new(&args.to_first_sort(), memory()),

@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use crate::ast::FieldPattern;
 use crate::ast::pipes::{self, RunningFunc};
 use crate::exec::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
 use crate::exec::row_store::RowStore;
@@ -122,7 +123,7 @@ struct RunningAggregate<'s> {
     rows: Vec<usize>,
     count: u64,
     sum: f64,
-    best: ArcStr,
+    best: Option<ArcStr>,
 }
 
 impl<'s> RunningAggregate<'s> {
@@ -141,7 +142,7 @@ impl<'s> RunningAggregate<'s> {
             rows: Vec::new(),
             count: 0,
             sum: f64::NAN,
-            best: ArcStr::default(),
+            best: None,
         }
     }
 
@@ -152,8 +153,8 @@ impl<'s> RunningAggregate<'s> {
                 self.count += u64::from(has_value) * u64::from(weight);
             }
             RunningFunc::First(..) | RunningFunc::Last(..) => self.rows.push(row),
-            RunningFunc::Max(_) => self.keep_best(row, Ordering::Greater),
-            RunningFunc::Min(_) => self.keep_best(row, Ordering::Less),
+            RunningFunc::Max(fields) => self.keep_best(fields, row, Ordering::Greater),
+            RunningFunc::Min(fields) => self.keep_best(fields, row, Ordering::Less),
             RunningFunc::Sum(_) => {
                 for number in self.row_values(row).into_iter().filter_map(|value| parse_number(value)) {
                     let number = number * f64::from(weight);
@@ -163,10 +164,23 @@ impl<'s> RunningAggregate<'s> {
         }
     }
 
-    fn keep_best(&mut self, row: usize, better: Ordering) {
-        for value in self.row_values(row) {
-            if self.best.is_empty() || compare_values(value, &self.best) == better {
-                self.best = value.clone();
+    /// As in `stats`, a named field that the row lacks has the smallest value.
+    fn keep_best(&mut self, fields: &[FieldPattern], row: usize, better: Ordering) {
+        let has_value = |field: &FieldPattern| {
+            let column = self.columns.iter().find(|column| field.matches(&column.name));
+            column
+                .and_then(|column| column.values.get(row))
+                .is_some_and(|value| !value.is_empty())
+        };
+        let lacks_field = fields.iter().any(|field| field.prefix().is_none() && !has_value(field));
+        let missing = lacks_field.then(ArcStr::default);
+        for value in self.row_values(row).into_iter().cloned().chain(missing) {
+            if self
+                .best
+                .as_ref()
+                .is_none_or(|best| compare_values(&value, best) == better)
+            {
+                self.best = Some(value);
             }
         }
     }
@@ -182,7 +196,7 @@ impl<'s> RunningAggregate<'s> {
         let row = match self.func {
             RunningFunc::Count(_) => return self.count.to_string().into(),
             RunningFunc::Sum(_) => return format_float(self.sum).into(),
-            RunningFunc::Max(_) | RunningFunc::Min(_) => return self.best.clone(),
+            RunningFunc::Max(_) | RunningFunc::Min(_) => return self.best.clone().unwrap_or_default(),
             RunningFunc::First(_, rows) => self.rows.get(offset(rows)),
             RunningFunc::Last(_, rows) => self.rows.iter().rev().nth(offset(rows)),
         };

@@ -58,7 +58,7 @@ impl StatsExec {
             accumulators: Vec::new(),
             block_positions: Vec::new(),
             weights: Vec::new(),
-            rate_seconds: context.rate_seconds,
+            rate_seconds: args.time_bucket_seconds().unwrap_or(context.rate_seconds),
             memory,
         })
     }

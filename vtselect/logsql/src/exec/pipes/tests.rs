@@ -75,6 +75,7 @@ const PIPES: &[&str] = &[
     "union (x)",
     "uniq by (a)",
     "uniq by (a, b) with hits",
+    "uniq by (a) filter 1 with hits limit 2",
     "uniq by (b) with hits limit 2",
     "uniq by (x) limit 1",
     "unpack_json",

@@ -8,7 +8,6 @@ use crate::ast::pipes;
 use crate::exec::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
 use crate::exec::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 use common_model::invariant::DebugUnwrap;
-use common_plan::query::natural_order::{OrderKey, compare_values};
 
 pub(super) struct TopExec {
     args: pipes::TopPipe,
@@ -33,13 +32,7 @@ impl TopExec {
 
     /// Orders by descending row count, then by value.
     fn compare(&self, a: usize, b: usize) -> Ordering {
-        let a_key = self.groups.key(a);
-        let b_key = self.groups.key(b);
-        let values = || {
-            let pairs = a_key.iter().zip(b_key);
-            pairs.map(|(a, b)| compare_values(a, b)).find(|order| order.is_ne())
-        };
-        let by_values = || values().unwrap_or(Ordering::Equal).then_with(|| a_key.cmp(b_key));
+        let by_values = || tie_key(self.groups.key(a)).cmp(tie_key(self.groups.key(b)));
         self.hits(b).cmp(&self.hits(a)).then_with(by_values)
     }
 
@@ -55,12 +48,21 @@ impl TopExec {
     }
 }
 
+/// Returns the key that orders equally frequent tuples as VictoriaTraces does, so that a limit keeps the same ones.
+/// Single values are compared bytewise. The values of longer tuples are compared by their length first.
+fn tie_key(values: &[ArcStr]) -> impl Iterator<Item = (usize, &ArcStr)> {
+    let is_single = values.len() == 1;
+    values
+        .iter()
+        .map(move |value| (if is_single { 0 } else { value.len() }, value))
+}
+
 /// A tuple that may be among the most frequent. More frequent tuples sort first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct TopTupleCandidate {
     hits: Reverse<u64>,
-    sort_keys: Vec<OrderKey>,
-    values: Vec<ArcStr>,
+    /// The [`tie_key`], which holds the values.
+    values: Vec<(usize, ArcStr)>,
 }
 
 /// Number of tuples that are materialized at a time.
@@ -83,11 +85,12 @@ pub(super) fn emit_from_counts(
             let values: Vec<ArcStr> = columns.iter().map(|column| column.get_cloned(row)).collect();
             let candidate = TopTupleCandidate {
                 hits: Reverse(counted.counts().get(*tuple).copied().debug_unwrap_or_default()),
-                sort_keys: values.iter().map(OrderKey::new).collect(),
-                values,
+                values: tie_key(&values)
+                    .map(|(length, value)| (length, value.clone()))
+                    .collect(),
             };
             if best.len() < limit {
-                let value_bytes: usize = candidate.values.iter().map(|value| value.len()).sum();
+                let value_bytes: usize = values.iter().map(|value| value.len()).sum();
                 memory.grow(
                     size_of::<TopTupleCandidate>() + value_bytes + args.by.len() * CANDIDATE_VALUE_OVERHEAD_BYTES,
                 )?;
@@ -100,9 +103,13 @@ pub(super) fn emit_from_counts(
     let best = best.into_sorted_vec();
     let mut rows = RowBlock::new(best.len());
     for (i, name) in args.by.iter().enumerate() {
-        let values = best
-            .iter()
-            .map(|tuple| tuple.values.get(i).cloned().debug_unwrap_or_default());
+        let values = best.iter().map(|tuple| {
+            tuple
+                .values
+                .get(i)
+                .map(|(_, value)| value.clone())
+                .debug_unwrap_or_default()
+        });
         rows.set(name, values.collect());
     }
     set_hits(args, &mut rows, best.iter().map(|tuple| tuple.hits.0));
@@ -110,7 +117,7 @@ pub(super) fn emit_from_counts(
 }
 
 /// Approximate memory overhead per candidate value, excluding the string's bytes.
-const CANDIDATE_VALUE_OVERHEAD_BYTES: usize = size_of::<OrderKey>() + size_of::<ArcStr>() + 16;
+const CANDIDATE_VALUE_OVERHEAD_BYTES: usize = size_of::<(usize, ArcStr)>() + 16;
 
 /// Returns the `limit` most frequent tuples, plus any that tie with the last of them.
 fn most_frequent_with_ties(counts: &[u64], limit: usize) -> Vec<usize> {

@@ -1,4 +1,4 @@
-//! `uniq`: returns the distinct values of the given fields, in order of first appearance.
+//! `uniq`, `field_values`: return the distinct values of the given fields, in order of first appearance.
 
 use super::{CountedTuples, limit_or_max};
 use crate::ast::pipes;
@@ -10,6 +10,7 @@ use common_model::invariant::DebugUnwrap;
 /// Collects distinct tuples, with their row counts if requested. Without counts, new tuples are emitted immediately.
 pub(super) struct UniqExec {
     by: Vec<String>,
+    filter: String,
     hits: Option<String>,
     limit: usize,
     groups: GroupKeyTable,
@@ -19,20 +20,17 @@ pub(super) struct UniqExec {
 }
 
 impl UniqExec {
-    pub(super) fn new(args: &pipes::UniqPipe, memory: MemoryReservation) -> Self {
-        Self::for_fields(args.by.clone(), args.hits.clone(), args.limit, memory)
-    }
-
     /// A limit of 0 means unlimited. If there are more tuples than the limit, an arbitrary subset is returned with 0
     /// hits each.
-    pub(super) fn for_fields(by: Vec<String>, hits: Option<String>, limit: u64, memory: MemoryReservation) -> Self {
+    pub(super) fn new(args: &pipes::UniqPipe, memory: MemoryReservation) -> Self {
         Self {
-            limit: limit_or_max(limit),
-            groups: GroupKeyTable::new(by.len()),
+            by: args.by.clone(),
+            filter: args.filter.clone(),
+            hits: args.hits.clone(),
+            limit: limit_or_max(args.limit),
+            groups: GroupKeyTable::new(args.by.len()),
             counts: Vec::new(),
             over_limit: false,
-            by,
-            hits,
             memory,
         }
     }
@@ -62,6 +60,9 @@ impl UniqExec {
         let columns = ColumnSlice::for_fields(rows, &self.by);
         let mut new_groups = Vec::new();
         for row in 0..rows.len() {
+            if !passes_filter(&self.filter, &columns, row) {
+                continue;
+            }
             new_groups.extend(self.count_row(&columns, row, rows.weight(row).into())?);
             if self.over_limit {
                 break;
@@ -92,21 +93,44 @@ impl UniqExec {
     }
 }
 
+fn passes_filter(substring: &str, columns: &[ColumnSlice<'_>], row: usize) -> bool {
+    substring.is_empty() || columns.iter().any(|column| column.get(row).contains(substring))
+}
+
+/// Returns the counted tuples that pass the filter of the pipe.
+fn filtered_tuples(args: &pipes::UniqPipe, counted: &mut dyn CountedTuples) -> Vec<usize> {
+    let all: Vec<usize> = (0..counted.counts().len()).collect();
+    if args.filter.is_empty() {
+        return all;
+    }
+    let mut passed = Vec::new();
+    for block in all.chunks(OUTPUT_BLOCK_ROWS) {
+        let rows = counted.rows(block);
+        let columns = ColumnSlice::for_fields(&rows, &args.by);
+        for (row, tuple) in block.iter().enumerate() {
+            if passes_filter(&args.filter, &columns, row) {
+                passed.push(*tuple);
+            }
+        }
+    }
+    passed
+}
+
 /// Emits tuples from precomputed counts, in the same form as [`UniqExec`].
 pub(super) fn emit_from_counts(
-    hits: Option<&str>,
-    limit: u64,
+    args: &pipes::UniqPipe,
     counted: &mut dyn CountedTuples,
     out: &mut RowBlockSink<'_>,
 ) -> Result<(), ExecError> {
-    let len = counted.counts().len();
-    let limit = limit_or_max(limit);
-    let tuples: Vec<usize> = (0..len.min(limit)).collect();
+    let mut tuples = filtered_tuples(args, counted);
+    let limit = limit_or_max(args.limit);
+    let is_over_limit = tuples.len() > limit;
+    tuples.truncate(limit);
     for block in tuples.chunks(OUTPUT_BLOCK_ROWS) {
         let mut rows = counted.rows(block);
-        if let Some(name) = hits {
+        if let Some(name) = &args.hits {
             let count = |tuple: &usize| {
-                if len > limit {
+                if is_over_limit {
                     0
                 } else {
                     counted.counts().get(*tuple).copied().debug_unwrap_or_default()

@@ -1,4 +1,4 @@
-//! `json_values`: returns a JSON array of strings, each a row encoded as JSON.
+//! `json_values`: returns rows as a JSON array of objects.
 
 use common_plan::query::natural_order::OrderKey;
 
@@ -41,6 +41,6 @@ impl TypedStatsFunction for JsonValuesFunction {
     }
 
     fn finish(&self, state: JsonRowsState, _: f64) -> ArcStr {
-        json::encode_array(state.finish().iter().map(|row| &**row)).into()
+        format!("[{}]", state.finish().join(",")).into()
     }
 }

@@ -15,7 +15,7 @@ pub(super) struct PickRowFunction {
 }
 
 impl PickRowFunction {
-    /// Selects an arbitrary row.
+    /// Selects an arbitrary row that has one of the fields.
     pub(super) fn any(fields: Vec<FieldPattern>) -> Self {
         Self {
             pick: PickStrategy::Any,
@@ -27,6 +27,11 @@ impl PickRowFunction {
     pub(super) fn by_field(field: &str, mut fields: Vec<FieldPattern>, pick: PickStrategy) -> Self {
         fields.insert(0, FieldPattern::new(field));
         Self { pick, fields }
+    }
+
+    /// Number of fields before those of the result.
+    fn key_count(&self) -> usize {
+        usize::from(self.pick != PickStrategy::Any)
     }
 }
 
@@ -43,16 +48,26 @@ impl TypedStatsFunction for PickRowFunction {
 
     fn update(&self, state: &mut PickedRowState, columns: &StatsInputColumns<'_>, rows: &[usize]) {
         let key_column = columns.first();
-        let skip = usize::from(self.pick != PickStrategy::Any);
         for row in rows {
             if state.is_final() {
                 break;
             }
-            state.update(&key_column.get_cloned(*row), || columns.row_fields(skip, *row));
+            if self.pick != PickStrategy::Any || columns.count_non_empty(&[*row]) > 0 {
+                state.update(&key_column.get_cloned(*row), || {
+                    columns.row_fields(self.key_count(), *row)
+                });
+            }
         }
     }
 
     fn finish(&self, state: PickedRowState, _: f64) -> ArcStr {
-        json::encode_object(state.fields().iter().map(|(name, value)| (&**name, &**value))).into()
+        let mut fields = state.fields().to_vec();
+        // The result can become the label of a series, so the order is that of VictoriaTraces: by name for `row_any`,
+        // and as listed for the others.
+        if self.pick != PickStrategy::Any {
+            let listed = || self.fields.iter().skip(self.key_count());
+            fields.sort_by_cached_key(|(name, _)| listed().position(|field| field.matches(name)));
+        }
+        json::encode_object(fields.iter().map(|(name, value)| (&**name, &**value))).into()
     }
 }

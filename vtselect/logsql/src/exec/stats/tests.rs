@@ -74,16 +74,14 @@ fn functions_return_the_expected_results() {
         ("row_any(s, n)", r#"{"n":"3","s":"it\u0027s"}"#),
         ("row_max(d, n, x)", r#"{"n":"10"}"#),
         ("row_min(d)", r#"{"d":"900µs","n":"2"}"#),
+        ("row_max(d, s, d, n)", r#"{"s":"b","d":"1s","n":"10"}"#),
         ("row_min(other)", "{}"),
         ("field_max(d, n)", "10"),
         ("field_min(d, s)", ""),
         ("any(s)", "it's"),
         ("any(other)", ""),
-        ("json_values(n) limit 2", r#"["{\"n\":\"3\"}","{\"n\":\"10\"}"]"#),
-        (
-            "json_values(n) sort by (n desc) limit 2",
-            r#"["{\"n\":\"x\"}","{\"n\":\"10\"}"]"#,
-        ),
+        ("json_values(n) limit 2", r#"[{"n":"3"},{"n":"10"}]"#),
+        ("json_values(n) sort by (n desc) limit 2", r#"[{"n":"x"},{"n":"10"}]"#),
         ("histogram(other)", "[]"),
         (
             "histogram(d)",
@@ -92,6 +90,12 @@ fn functions_return_the_expected_results() {
     ] {
         assert_eq!(result(func, &rows), expected, "{func}");
     }
+}
+
+#[test]
+fn row_any_picks_a_row_that_has_a_value() {
+    let rows = rows(&[&[("a", "1")], &[("a", "2"), ("b", "3")]]);
+    assert_eq!(result("row_any(b, c)", &rows), r#"{"b":"3"}"#);
 }
 
 #[test]

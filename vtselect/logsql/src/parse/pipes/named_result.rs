@@ -1,4 +1,4 @@
-//! `field_names [as] name`, `blocks_count [as] name`: pipes whose only argument is the result name.
+//! `blocks_count [as] name`: a pipe whose only argument is the result name.
 
 use std::fmt;
 
@@ -7,31 +7,23 @@ use crate::parse::Result;
 use crate::parse::cursor::LogsqlCursor;
 use crate::parse::fields::result_name;
 
+const DEFAULT_RESULT: &str = "blocks_count";
+
 /// A pipe whose only argument is the name of its result column.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NamedResultPipe {
     /// The name of the result column.
     pub result: String,
-    default: &'static str,
-}
-
-impl NamedResultPipe {
-    /// Returns the name of the row count column, chosen so that it does not overwrite a result named `hits`.
-    pub fn hits_field(&self) -> &'static str {
-        if self.result == "hits" { "hitss" } else { "hits" }
-    }
 }
 
 impl PipeSyntax for NamedResultPipe {
-    fn parse(c: &mut LogsqlCursor<'_>, name: &str) -> Result<Self> {
-        let default = if name == "field_names" { "name" } else { "blocks_count" };
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         Ok(Self {
-            result: result_name(c, default)?,
-            default,
+            result: result_name(c, DEFAULT_RESULT)?,
         })
     }
 
     fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_name(f, "as", &self.result, self.default)
+        write_name(f, "as", &self.result, DEFAULT_RESULT)
     }
 }

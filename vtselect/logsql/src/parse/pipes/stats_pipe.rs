@@ -1,5 +1,6 @@
-//! `stats by (a, b:bucket offset o) fn(...) if (...) as r, ...`: aggregation.
+//! `stats by (a, b:bucket offset o) fn(...) if (...) as r, fn(...) switch(case (...) as s, default as t)`: aggregation.
 
+use common_plan::query::scalar::{SECOND, WEEK};
 use std::fmt;
 
 use super::{PipeSyntax, visit_condition, write_by, write_condition};
@@ -8,7 +9,7 @@ use crate::fields::TIME;
 use crate::parse::Result;
 use crate::parse::cursor::{LogsqlCursor, NAME_END};
 use crate::parse::fields::{MESSAGE, complete_computed_name, in_parens, name};
-use crate::parse::filter::condition;
+use crate::parse::filter::{condition, filter_in_parens};
 use crate::parse::stats::function;
 use crate::quote::MaybeQuoted;
 use crate::value::{BucketSize, BucketSpec, parse_duration, parse_int, parse_quantity};
@@ -42,6 +43,19 @@ pub struct StatsCall {
     pub condition: Option<LogsqlFilter>,
     /// The output field.
     pub result: String,
+}
+
+impl StatsPipe {
+    /// Returns the seconds that a group covers, if the pipe groups by time buckets of a fixed length.
+    pub fn time_bucket_seconds(&self) -> Option<f64> {
+        let mut buckets = self.by.iter().filter(|by| by.field == TIME).filter_map(|by| by.bucket);
+        let nanos = buckets.find_map(|bucket| match bucket.size {
+            BucketSize::Number(nanos) if nanos > 0.0 => Some(nanos),
+            BucketSize::Week => Some(WEEK as f64),
+            _ => None,
+        })?;
+        Some(nanos / SECOND as f64)
+    }
 }
 
 impl StatsGroupBy {
@@ -97,16 +111,17 @@ pub(super) fn parse(c: &mut LogsqlCursor<'_>) -> Result<StatsPipe> {
     let mut stats = StatsPipe { by, calls: Vec::new() };
     loop {
         let mark = c.mark();
-        let call = call(c)?;
-        if stats.by.iter().any(|by| by.field == call.result)
-            || stats.calls.iter().any(|other| other.result == call.result)
-        {
-            return Err(c.error_at(
-                mark,
-                format!("the result name '{}' is already used in this pipe", call.result),
-            ));
+        for call in calls(c)? {
+            if stats.by.iter().any(|by| by.field == call.result)
+                || stats.calls.iter().any(|other| other.result == call.result)
+            {
+                return Err(c.error_at(
+                    mark,
+                    format!("the result name '{}' is already used in this pipe", call.result),
+                ));
+            }
+            stats.calls.push(call);
         }
-        stats.calls.push(call);
         if !c.eat(",") {
             break;
         }
@@ -121,8 +136,16 @@ pub(super) fn parse(c: &mut LogsqlCursor<'_>) -> Result<StatsPipe> {
     }
 }
 
-fn call(c: &mut LogsqlCursor<'_>) -> Result<StatsCall> {
+/// Parses a function with its result, or with the results of its `switch`.
+fn calls(c: &mut LogsqlCursor<'_>) -> Result<Vec<StatsCall>> {
+    let mark = c.mark();
     let func = function(c)?;
+    // Without a parenthesis, the word is the result name.
+    if c.is("switch") && c.next_is("(") {
+        let func_tokens = c.since(mark).len();
+        c.advance();
+        return switch(c, &func, func_tokens);
+    }
     let condition = condition(c)?;
     let result = if c.is(",") || c.at_part_end() {
         condition
@@ -132,11 +155,51 @@ fn call(c: &mut LogsqlCursor<'_>) -> Result<StatsCall> {
         c.eat("as");
         name(c)?
     };
-    Ok(StatsCall {
+    Ok(vec![StatsCall {
         func,
         condition,
         result,
-    })
+    }])
+}
+
+/// Parses `(case (filter) as a, default as b)` into one call of `func` each. A row counts in every case that it
+/// matches, and in `default` if it matches none.
+fn switch(c: &mut LogsqlCursor<'_>, func: &StatsFunc, func_tokens: usize) -> Result<Vec<StatsCall>> {
+    let mark = c.mark();
+    let copied_before = c.copied_tokens;
+    let cases = in_parens(c, switch_case)?;
+    let defaults = cases.iter().filter(|(condition, _)| condition.is_none()).count();
+    if cases.is_empty() || defaults > 1 {
+        return Err(c.error_at(
+            mark,
+            "expected a 'switch' with cases, of which at most one is 'default'",
+        ));
+    }
+    // `default` has a copy of all filters, so each level of nested subqueries could double the size of the query.
+    let filter_tokens = c.since(mark).len() + (c.copied_tokens - copied_before);
+    c.copied_tokens += defaults * filter_tokens + cases.len() * func_tokens;
+    c.check_limits()?;
+    let filters: Vec<LogsqlFilter> = cases.iter().filter_map(|(condition, _)| condition.clone()).collect();
+    let mut otherwise = (!filters.is_empty()).then(|| LogsqlFilter::or(filters).negate());
+    let calls = cases.into_iter().map(|(condition, result)| StatsCall {
+        func: func.clone(),
+        condition: condition.or_else(|| otherwise.take()),
+        result,
+    });
+    Ok(calls.collect())
+}
+
+/// Parses a case of `switch`. Returns its filter, which `default` lacks, and its result name.
+fn switch_case(c: &mut LogsqlCursor<'_>) -> Result<(Option<LogsqlFilter>, String)> {
+    let condition = if c.eat("case") || c.eat("if") {
+        Some(filter_in_parens(c)?)
+    } else if c.eat("default") {
+        None
+    } else {
+        return Err(c.expected("'case' or 'default'"));
+    };
+    c.eat("as");
+    Ok((condition, name(c)?))
 }
 
 /// Parses `field`, `field:1h`, `field:/24` or `field:1h offset -5m`.

@@ -221,6 +221,7 @@ impl<'q> ColumnCoder<'q> {
             return with_offsets!(times, offsets => self.encode_with_table(rows, offsets, 65, slot, decoder));
         }
         let buckets = bucket
+            .filter(|bucket| !bucket.is_fractional())
             .and_then(FixedWidthBuckets::new)
             .unwrap_or(FixedWidthBuckets { size: 1, shift: 0 });
         let last_slot = buckets.bucket_index(max) - buckets.bucket_index(min);
