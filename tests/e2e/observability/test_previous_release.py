@@ -15,6 +15,7 @@ import pytest
 from conftest import BINARIES
 from differential.deployment import PARAMETER_VALUE, Deployment
 from differential.forms import FORMS
+from differential.logsql_endpoints import with_empty_steps, with_ordered_ties, without_zero_fractions
 from differential.outcomes import Outcome, Row, differences, has_results, parse_output, parse_response
 from differential.selectors import SelectorGenerator, SeriesScope
 from differential.workload import MINUTES, START, generate_calls
@@ -36,7 +37,26 @@ class Correction:
     expect: Callable[[Deployment, str], Outcome]
 
 
-CORRECTIONS: tuple[Correction, ...] = ()
+CORRECTIONS: tuple[Correction, ...] = (
+    Correction(
+        "hits includes empty steps",
+        r"logsql/hits\?",
+        "logsql/hits?query=*&field=duration&start=$start&end=$end&step=1m",
+        with_empty_steps,
+    ),
+    Correction(
+        "query_time_range omits trailing zeros",
+        r"logsql/query_time_range\?",
+        "logsql/query_time_range?query=*&start=$start&end=$end",
+        without_zero_fractions,
+    ),
+    Correction(
+        "values with equal hits are in the order of VictoriaTraces",
+        r"logsql/(facets|field_names|field_values|streams|stream_\w+)\?",
+        "logsql/stream_ids?query=*&start=$start&end=$end",
+        with_ordered_ties,
+    ),
+)
 
 
 def expand(template: str, rng: random.Random) -> str:

@@ -51,6 +51,8 @@ async function queryLinks({ traceId, origin }, signal) {
     queryRows(linksFrom(traceId), { limit }, { signal }),
     queryRows(linksTo(traceId), { start: String(origin - DAY), end: String(origin + DAY), limit }, { signal }),
   ]);
+  // The rows arrive newest first.
+  for (const { rows } of [outgoing, incoming]) rows.reverse();
   const isComplete = [outgoing, incoming].every(({ rows, partial }) => rows.length < limit && !partial);
   const links = [
     ...outgoing.rows.flatMap((row) => linkTargets(row).map((target) => ({ own: row['span_id'] ?? '', ...target, names: [], to: true }))),

@@ -90,20 +90,20 @@ pub fn limit_returns_the_newest_rows(target: &LogsqlTarget) {
     };
     assert_eq!(
         times(&[("query", "* | fields _time, name"), ("limit", "2")]),
-        ["04", "06"]
+        ["06", "04"]
     );
     assert_eq!(
         times(&[("query", "* | fields _time, name"), ("limit", "2"), ("offset", "1")]),
-        ["02", "04"]
+        ["04", "02"]
     );
-    assert_eq!(times(&[("query", "*"), ("limit", "3")]), ["02", "04", "06"]);
+    assert_eq!(times(&[("query", "*"), ("limit", "3")]), ["06", "04", "02"]);
     assert_eq!(times(&[("query", "!name:eq_field(kind)"), ("limit", "1")]), ["06"]);
     assert_eq!(times(&[("query", "* | filter name:test-span"), ("limit", "1")]), ["04"]);
     let any = target.get("query", &[("query", "* | fields kind"), ("limit", "3")]);
     assert_eq!(any.lines(), [r#"{"kind":"2"}"#; 3]);
 }
 
-pub fn csv_format_requires_known_columns(target: &LogsqlTarget) {
+pub fn csv_has_the_named_columns_or_all(target: &LogsqlTarget) {
     let csv = |query| target.get("query", &[("query", query), ("format", "csv"), ("raw", "0")]);
     let reply = csv("name:test-span | sort by (_time) | fields duration, \"span_attr:http.route\", nothing");
     assert_eq!(reply.content_type, "text/csv; charset=utf-8");
@@ -114,12 +114,92 @@ pub fn csv_format_requires_known_columns(target: &LogsqlTarget) {
     ];
     assert_eq!(reply.lines(), rows);
     assert_eq!(csv("name:none | fields name").lines(), ["name"]);
-    assert_eq!(csv("*").status, 400);
+    let unnamed = csv("name:in(query, test-span) | sort by (_time) | fields span_attr:*, name");
+    let rows = [
+        "name,span_attr:http.route,span_attr:http.status_code",
+        "test-span,/orders,200",
+        "query,,",
+        "test-span,/orders,500",
+    ];
+    assert_eq!(unnamed.lines(), rows);
+    assert_eq!(csv("name:=idle").lines().len(), 2);
+    assert_eq!(csv("name:none").lines().len(), 0);
 
     let formulas = r#"name:test-span | limit 1 | format "=1+1" as "@a" | fields "@a""#;
     assert_eq!(csv(formulas).lines(), ["'@a", "'=1+1"]);
     let raw = target.get("query", &[("query", formulas), ("format", "csv"), ("raw", "1")]);
     assert_eq!(raw.lines(), ["@a", "=1+1"]);
+}
+
+pub fn ignore_pipes_applies_to_rows_and_facets(target: &LogsqlTarget) {
+    let rows = target.get("query", &[("query", "* | count()"), ("ignore_pipes", "1")]);
+    assert_eq!(rows.lines().len(), 4);
+    let facet_count = |ignore_pipes| {
+        let reply = target.get(
+            "facets",
+            &[("query", "* | fields name"), ("ignore_pipes", ignore_pipes)],
+        );
+        reply.json()["facets"].as_array().expect("a list").len()
+    };
+    assert_eq!(facet_count("0"), 1);
+    assert!(facet_count("1") > 1);
+}
+
+pub fn headers_name_the_tenant_and_the_duration(target: &LogsqlTarget) {
+    let request = target.client().get(target.url("query?query=*"));
+    let request = request.header("AccountID", "3").header("ProjectID", "4");
+    let response = request.send().expect("a response");
+    let header = |name: &str| response.headers()[name].to_str().expect("text");
+    assert_eq!((header("AccountID"), header("ProjectID")), ("3", "4"));
+    header("VL-Request-Duration-Seconds").parse::<f64>().expect("a number");
+}
+
+pub fn hits_include_empty_steps(target: &LogsqlTarget) {
+    let (before, after) = ((START - 2).to_string(), (START + 7).to_string());
+    for (extra_params, expected) in [
+        (vec![("step", "2s")], json!([1, 0, 1])),
+        (vec![("step", "2s"), ("start", before.as_str())], json!([0, 1, 0, 1])),
+        (vec![("step", "2s"), ("end", after.as_str())], json!([1, 0, 1, 0])),
+        (vec![("step", "2s"), ("field", "hits")], json!([1, 0, 1])),
+        // Four million steps are too many.
+        (vec![("step", "0.000001s")], json!([1, 1])),
+    ] {
+        let params = [vec![("query", "name:=test-span")], extra_params].concat();
+        let series = target.get("hits", &params).json()["hits"][0].take();
+        assert_eq!(
+            (&series["values"], &series["total"]),
+            (&expected, &json!(2)),
+            "{params:?}"
+        );
+        let length = |key: &str| series[key].as_array().map(Vec::len);
+        assert_eq!(length("timestamps"), length("values"), "{params:?}");
+    }
+    let series = |query, field| {
+        let reply = target.get("hits", &[("query", query), ("step", "2s"), ("field", field)]);
+        reply.json()["hits"][0].take()
+    };
+    assert_eq!(
+        series("*", "name")["values"],
+        json!([0, 0, 0, 1]),
+        "all series have the same steps"
+    );
+    assert_eq!(series("*", "hits")["fields"], json!({"hits": ""}));
+    assert_eq!(series("* | fields name", "kind")["fields"], json!({"kind": "2"}));
+}
+
+pub fn lists_order_equal_hits_as_victoriatraces_does(target: &LogsqlTarget) {
+    let query = ("query", "* | math duration / 1000000 as ms | fields ms");
+    let texts = |list: &serde_json::Value, key: &str| -> Vec<String> {
+        let items = list.as_array().expect("a list").iter();
+        items.map(|item| item[key].as_str().expect("text").to_owned()).collect()
+    };
+    let values = target.get("field_values", &[query, ("field", "ms")]).json();
+    assert_eq!(texts(&values["values"], "value"), ["1", "4", "10", "700"]);
+    let facets = target.get("facets", &[query]).json();
+    assert_eq!(
+        texts(&facets["facets"][0]["values"], "field_value"),
+        ["1", "10", "4", "700"]
+    );
 }
 
 pub fn hits_by_time_and_fields(target: &LogsqlTarget) {
@@ -269,6 +349,8 @@ pub fn streams_and_their_labels(target: &LogsqlTarget) {
     ] {
         let reply = target.get(path, &[("query", "*"), ("field", field)]);
         assert_eq!(reply.body, expected, "{path} {field}");
+        let reply = target.get(path, &[("query", "* | fields _stream, kind"), ("field", field)]);
+        assert_eq!(reply.body, expected, "after pipes: {path} {field}");
     }
     let streams = target.get("streams", &[("query", "name:test-span")]);
     assert_eq!(
@@ -355,7 +437,7 @@ pub fn query_time_range_reports_the_bounds(target: &LogsqlTarget) {
     for (params, expected) in [
         (
             [("query", "_time:2026-11-20Z"), ("start", ""), ("end", "")],
-            r#"{"start":"2026-11-20T00:00:00.000000000Z","end":"2026-11-20T23:59:59.999999999Z","hasTimeFilter":true}"#,
+            r#"{"start":"2026-11-20T00:00:00Z","end":"2026-11-20T23:59:59.999999999Z","hasTimeFilter":true}"#,
         ),
         (
             [
@@ -363,7 +445,19 @@ pub fn query_time_range_reports_the_bounds(target: &LogsqlTarget) {
                 ("start", "2026-11-20T00:00:00Z"),
                 ("end", "2026-11-20T01:00:00Z"),
             ],
-            r#"{"start":"2026-11-20T00:00:00.000000000Z","end":"2026-11-20T01:00:00.000000000Z","hasTimeFilter":false}"#,
+            r#"{"start":"2026-11-20T00:00:00Z","end":"2026-11-20T01:00:00Z","hasTimeFilter":false}"#,
+        ),
+        (
+            [("query", "*"), ("start", ""), ("end", "")],
+            r#"{"start":"1677-09-21T00:12:43.145224192Z","end":"2262-04-11T23:47:16.854775807Z","hasTimeFilter":false}"#,
+        ),
+        (
+            [
+                ("query", "options(time_offset=1h) _time:>=2026-11-20Z"),
+                ("start", "2026-11-21T00:00:00Z"),
+                ("end", "2026-11-22T00:00:00Z"),
+            ],
+            r#"{"start":"2026-11-19T23:00:00Z","end":"2026-11-22T00:00:00Z","hasTimeFilter":true}"#,
         ),
     ] {
         assert_eq!(target.get("query_time_range", &params).body, expected);

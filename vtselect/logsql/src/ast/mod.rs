@@ -21,7 +21,7 @@ pub use options::LogsqlQueryOptions;
 pub use query::{FilterValues, LogsqlQuery, ValueSubquery};
 pub use range::{AddressRange, LengthRange, NumberRange, StringRange};
 pub(super) use simplify::simplify;
-pub use stream::{LogStreamId, StreamIdFilter, StreamMatch, StreamSelector, StreamTest};
+pub use stream::{LogStreamId, StreamIdFilter, StreamMatch, StreamSelector, StreamTest, parse_stream_name};
 pub use time_filter::{DayRange, TimeFilter, WeekRange};
 pub use visit::PipeChild;
 

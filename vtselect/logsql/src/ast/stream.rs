@@ -73,7 +73,8 @@ impl StreamTest {
     }
 }
 
-fn parse_stream_name(name: &str) -> Option<Vec<(&str, String)>> {
+/// Returns the labels and values of a stream such as `{a="x",b="y"}`, or `None` if `name` is malformed.
+pub fn parse_stream_name(name: &str) -> Option<Vec<(&str, String)>> {
     let mut rest = name.strip_prefix('{')?.strip_suffix('}')?;
     let mut labels = Vec::new();
     while !rest.is_empty() {

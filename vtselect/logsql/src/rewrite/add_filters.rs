@@ -1,6 +1,6 @@
-//! Extends a query with the parts that a request adds: a time range, extra filters, and the pipes that count hits.
+//! Extends a query with the parts that a request adds: a time range, extra filters, and the pipe that counts hits.
 
-use crate::ast::pipes::{SortField, SortPipe, StatsCall, StatsGroupBy, StatsPipe};
+use crate::ast::pipes::{StatsCall, StatsGroupBy, StatsPipe};
 use crate::ast::{LogsqlFilter, LogsqlQuery, Pipe, StatsFunc, TimeFilter, stats};
 use crate::value::{LogsqlTimeRange, format_duration, format_rfc3339, parse_rfc3339, parse_time};
 
@@ -63,10 +63,9 @@ impl LogsqlQuery {
         self.filter = LogsqlFilter::and(vec![filter, original]);
     }
 
-    /// Appends pipes that count rows per time step and per value of `fields`, in a deterministic order: `stats by
-    /// (_time:step offset o, fields) count() as hits | sort by (_time, fields)`. `step` and `offset` are in
-    /// nanoseconds.
-    pub fn add_hits_pipes(&mut self, step: i64, offset: i64, fields: &[String]) {
+    /// Appends a pipe that counts rows per time step and per value of `fields`, and returns the name of the count:
+    /// `stats by (_time:step offset o, fields) count() as hits`. `step` and `offset` are in nanoseconds.
+    pub fn add_hits_pipe(&mut self, step: i64, offset: i64, fields: &[String]) -> String {
         let offset = (offset != 0).then(|| format_duration(offset));
         let time = StatsGroupBy::bucketed("_time", &format_duration(step), offset.as_deref())
             .unwrap_or_else(|| StatsGroupBy::field("_time"));
@@ -74,24 +73,18 @@ impl LogsqlQuery {
             .into_iter()
             .chain(fields.iter().map(StatsGroupBy::field))
             .collect();
-        let order = by
-            .iter()
-            .map(|by| SortField {
-                name: by.field.clone(),
-                descending: false,
-            })
-            .collect();
+        let mut count_field = "hits".to_owned();
+        while fields.contains(&count_field) {
+            count_field.push('s');
+        }
         let count = StatsFunc::Count(stats::FieldListArgs::all());
         let calls = vec![StatsCall {
             func: count,
             condition: None,
-            result: "hits".to_owned(),
+            result: count_field.clone(),
         }];
         self.pipes.push(Pipe::Stats(StatsPipe { by, calls }));
-        self.pipes.push(Pipe::Sort(SortPipe {
-            by: order,
-            ..SortPipe::default()
-        }));
+        count_field
     }
 }
 
@@ -158,10 +151,11 @@ mod tests {
     fn hits_are_counted_by_time_and_fields() {
         let mut query = query("a | stats count()");
         query.drop_pipes();
-        query.add_hits_pipes(3_600 * SECOND, -SECOND, &["x:y".to_owned()]);
+        let count_field = query.add_hits_pipe(3_600 * SECOND, -SECOND, &["x:y".to_owned()]);
+        assert_eq!(count_field, "hits");
         assert_eq!(
             query.to_string(),
-            "a | stats by (_time:1h offset -1s, \"x:y\") count(*) as hits | sort by (_time, \"x:y\")"
+            "a | stats by (_time:1h offset -1s, \"x:y\") count(*) as hits"
         );
         let again = parse_query(&query.to_string(), &ParseContext::at(0)).expect("canonical");
         assert_eq!(again, query);

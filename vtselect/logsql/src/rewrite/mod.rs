@@ -15,7 +15,7 @@ pub use stats_query::{StatsColumns, StatsQueryError};
 pub use typed_values::InvalidComparison;
 
 use super::ast::pipes::AddedRows;
-use super::ast::{FieldPattern, LogsqlQuery, Pipe};
+use super::ast::{LogsqlQuery, Pipe};
 use super::parse::{ParseContext, correct_typos};
 use crate::fields::TIME;
 
@@ -47,11 +47,9 @@ impl LogsqlQuery {
     }
 
     /// Drops the first pipe whose output rows no longer correspond to matching rows with their times, and all later
-    /// pipes. Examples are `stats`, and `limit`, which only affects what is shown. The remaining rows can be counted by
-    /// time.
+    /// pipes. Examples are `stats`, and `sort`, `limit` and `fields` without `_time`, which only affect what is shown. The
+    /// remaining rows can be counted by time.
     pub fn retain_row_preserving_pipes(&mut self) {
-        self.pipes
-            .retain(|pipe| !matches!(pipe, Pipe::Sort(sort) if sort.only_reorders()));
         let first_dropped = self.pipes.iter_mut().position(|pipe| !make_row_preserving(pipe));
         self.pipes.truncate(first_dropped.unwrap_or(self.pipes.len()));
     }
@@ -62,13 +60,9 @@ impl LogsqlQuery {
     }
 }
 
-/// True if the pipe preserves rows and their times. A `fields` pipe is modified so that it keeps `_time`.
+/// True if the pipe preserves rows and their times. The subquery of a `union` is cut so that it does.
 fn make_row_preserving(pipe: &mut Pipe) -> bool {
     match pipe {
-        Pipe::Fields(fields) if !fields.matches(TIME) => {
-            fields.fields.push(FieldPattern::new(TIME));
-            true
-        }
         Pipe::Union(union) => {
             if let AddedRows::Query(query) = &mut union.rows {
                 query.retain_row_preserving_pipes();
@@ -91,9 +85,10 @@ mod tests {
                 "a | math b / 2 as c | filter c:>2 | stats count()",
                 "a | math (b / 2) as c | filter c:>2",
             ),
-            ("a | sort by (b) | filter c | limit 5 | filter d", "a | filter c"),
+            ("a | filter c | limit 5 | filter d", "a | filter c"),
+            ("a | sort by (b) | filter c", "a"),
             ("a | sort by (b) limit 3 | len(c) d", "a"),
-            ("a | fields b | filter b:c", "a | fields b, _time | filter b:c"),
+            ("a | fields b | filter b:c", "a"),
             ("a | fields b, _time | delete b", "a | fields b, _time | delete b"),
             ("a | delete _time | len(c) d", "a"),
             (
@@ -105,6 +100,7 @@ mod tests {
                 "a | join by (x) (b | stats by (x) count(*) as n)",
             ),
             ("a | set_stream_fields b", "a | set_stream_fields b"),
+            ("a | time_add 1h", "a | time_add 1h"),
         ] {
             let mut query = parse_query(given, &ParseContext::at(0)).expect(given);
             query.retain_row_preserving_pipes();

@@ -125,8 +125,8 @@ pub(super) fn inexact_error(cause: &str) -> QueryError {
 pub(super) fn parse_allow_partial(params: &UrlParams) -> Result<Option<bool>, ParamError> {
     match params.get(ALLOW_PARTIAL_PARAM) {
         None => Ok(None),
-        Some("1" | "true") => Ok(Some(true)),
-        Some("0" | "false") => Ok(Some(false)),
+        Some("1" | "t" | "T" | "true" | "True" | "TRUE") => Ok(Some(true)),
+        Some("0" | "f" | "F" | "false" | "False" | "FALSE") => Ok(Some(false)),
         Some(other) => Err(ParamError::unexpected(ALLOW_PARTIAL_PARAM, "1 or 0", other)),
     }
 }
@@ -153,6 +153,7 @@ mod tests {
         assert_eq!(parse("x=1"), Ok(None));
         assert_eq!(parse("allow_partial_response=1"), Ok(Some(true)));
         assert_eq!(parse("allow_partial_response=0"), Ok(Some(false)));
+        assert_eq!(parse("allow_partial_response=True"), Ok(Some(true)));
         assert!(parse("allow_partial_response=maybe").is_err());
         assert_eq!(AllowPartial::from_str("true", false), Ok(AllowPartial::All));
         assert_eq!(AllowPartial::from_str("false", false), Ok(AllowPartial::None));

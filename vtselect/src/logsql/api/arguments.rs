@@ -118,10 +118,15 @@ impl LogsqlRequest {
     }
 
     fn with_range(mut self) -> Self {
-        if !self.window.is_unbounded() {
-            self.query.add_half_open_time_filter(self.window.start, self.window.end);
-        }
+        self.window.restrict(&mut self.query);
         self
+    }
+
+    /// Parses the query again with another evaluation time, and adds the request's time range.
+    pub(super) fn query_at(&self, eval_time: i64) -> Result<LogsqlQuery, LogsqlApiError> {
+        let (mut query, _) = self.args.parse_query(eval_time)?;
+        self.window.restrict(&mut query);
+        Ok(query)
     }
 
     /// Rejects a field that spans have under a different name. The check is skipped if the query has pipes, which can
@@ -349,10 +354,7 @@ impl LogsqlArgs {
     pub(super) fn into_filter(mut self) -> Result<LogsqlRequest, LogsqlApiError> {
         // VictoriaTraces has none of these endpoints, so no existing query needs a typo to be accepted.
         self.rejected_typos = TypoSeverity::CanMatch;
-        let mut request = self.into_query()?;
-        if request.args.is_enabled("ignore_pipes") {
-            request.query.drop_pipes();
-        }
+        let request = self.into_query()?;
         match request.query.pipes.first() {
             None => Ok(request),
             Some(pipe) => Err(LogsqlApiError::bad_request(format!(
@@ -390,6 +392,25 @@ impl LogsqlArgs {
             )));
         }
         let eval_time = self.get_time("time", TimeRole::Start)?.or(end).unwrap_or(self.now);
+        let (query, typo_warning) = self.parse_query(eval_time)?;
+        Ok(LogsqlRequest {
+            timeout: self.timeout()?,
+            extrapolates: self.is_enabled("extrapolate"),
+            result_kind: ResultKind::Numbers,
+            typo_warning,
+            has_own_start: query.time_range().start > 0,
+            args: self,
+            query,
+            window: RequestWindow {
+                start: start.unwrap_or(i64::MIN),
+                end: end.unwrap_or(i64::MAX),
+            },
+            eval_time,
+        })
+    }
+
+    /// Parses the query, and applies `ignore_pipes` and the extra filters. Also returns a warning about a typo.
+    fn parse_query(&self, eval_time: i64) -> Result<(LogsqlQuery, Option<String>), LogsqlApiError> {
         let context = ParseContext {
             now: eval_time.saturating_sub(1),
             zone_offset: self.zone_offset,
@@ -403,6 +424,9 @@ impl LogsqlArgs {
                 ));
             }
         };
+        if self.is_enabled("ignore_pipes") {
+            query.drop_pipes();
+        }
         add_global_filters(&mut query);
         for text in self
             .get_all("extra_filters")
@@ -426,20 +450,7 @@ impl LogsqlArgs {
             }
             typo_warning = typo_warning.or_else(|| Some(error.to_string()));
         }
-        Ok(LogsqlRequest {
-            timeout: self.timeout()?,
-            extrapolates: self.is_enabled("extrapolate"),
-            result_kind: ResultKind::Numbers,
-            typo_warning,
-            has_own_start: query.time_range().start > 0,
-            args: self,
-            query,
-            window: RequestWindow {
-                start: start.unwrap_or(i64::MIN),
-                end: end.unwrap_or(i64::MAX),
-            },
-            eval_time,
-        })
+        Ok((query, typo_warning))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Writes rows as CSV (RFC 4180) with a header line.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use vtselect_logsql::ast::{FieldPattern, LogsqlQuery, Pipe};
 use vtselect_logsql::exec::RowBlock;
 
@@ -32,8 +33,23 @@ pub(super) struct CsvWriter {
 impl CsvWriter {
     /// Returns a writer for the result of `query`, or `None` if its pipes do not determine a fixed set of columns.
     pub(super) fn for_query(query: &LogsqlQuery, style: CsvStyle) -> Option<Self> {
-        let columns = query.pipes.iter().fold(None, output_columns)?;
+        let mut columns = query.pipes.iter().fold(None, output_columns)?;
+        let only_arranges_rows = |pipe: &&Pipe| matches!(pipe, Pipe::Sort(_) | Pipe::Limit(_) | Pipe::Offset(_));
+        let last = query.pipes.iter().rfind(|pipe| !only_arranges_rows(pipe));
+        // Scripts that read columns by position rely on the order of VictoriaTraces.
+        if !matches!(last, Some(Pipe::Fields(_) | Pipe::Stats(_))) {
+            columns.sort_unstable();
+        }
         Some(Self { columns, style })
+    }
+
+    /// Returns a writer for the fields that have a value in `blocks`, sorted by name, or `None` if there are none.
+    pub(super) fn for_rows(blocks: &[RowBlock], style: CsvStyle) -> Option<Self> {
+        let all = blocks.iter().flat_map(|rows| &rows.columns);
+        let used = all.filter(|column| column.values.iter().any(|value| !value.is_empty()));
+        let names: BTreeSet<&str> = used.map(|column| &*column.name).collect();
+        let columns: Vec<String> = names.into_iter().map(str::to_owned).collect();
+        (!columns.is_empty()).then_some(Self { columns, style })
     }
 
     /// Appends the header line.
@@ -48,8 +64,12 @@ impl CsvWriter {
         out: &mut String,
         flush: impl Fn(&mut String) -> Result<(), E>,
     ) -> Result<(), E> {
+        let columns: Vec<_> = self.columns.iter().map(|name| rows.column(name)).collect();
         for row in 0..rows.len() {
-            write_line(self.columns.iter().map(|name| rows.get(name, row)), self.style, out);
+            let values = columns
+                .iter()
+                .map(|column| column.and_then(|column| column.values.get(row)));
+            write_line(values.map(|value| value.map_or("", |value| &**value)), self.style, out);
             flush(out)?;
         }
         Ok(())
@@ -60,7 +80,18 @@ impl CsvWriter {
 fn output_columns(columns: Option<Vec<String>>, pipe: &Pipe) -> Option<Vec<String>> {
     match pipe {
         Pipe::Filter(_) | Pipe::Limit(_) | Pipe::Offset(_) | Pipe::Sample(_) => columns,
-        Pipe::Sort(sort) if sort.rank.is_none() => columns,
+        Pipe::Sort(sort) => {
+            let leading = sort.rank.iter().chain(sort.by.iter().map(|field| &field.name));
+            let columns = columns?;
+            let mut seen = BTreeSet::new();
+            Some(
+                leading
+                    .chain(&columns)
+                    .filter(|name| seen.insert(*name))
+                    .cloned()
+                    .collect(),
+            )
+        }
         Pipe::Fields(fields) => fields.fields.iter().map(exact_name).collect(),
         Pipe::Stats(stats) => {
             let by = stats.by.iter().map(|by| by.field.clone());
@@ -201,10 +232,12 @@ mod tests {
     #[test]
     fn pipes_determine_the_columns() {
         for (query, columns) in [
-            ("* | fields b, a | sort by (a) limit 3", "b,a\n"),
+            ("* | fields b, a | limit 3", "b,a\n"),
+            ("* | fields c, a, b | sort by (b) rank r", "r,b,c,a\n"),
+            ("* | fields b, a | filter a:x", "a,b\n"),
             ("* | stats by (x) count() n, max(y)", "x,n,max(y)\n"),
             ("* | uniq by (a) with hits", "a,hits\n"),
-            ("* | top 3 by (a) rank", "a,hits,rank\n"),
+            ("* | top 3 by (n) rank", "hits,n,rank\n"),
         ] {
             let mut header = String::new();
             writer_for(query).expect(query).write_header(&mut header);

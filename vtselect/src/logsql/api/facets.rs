@@ -30,20 +30,23 @@ pub(super) async fn facets(State(api): State<Arc<LogsqlApi>>, request: Request) 
         max_value_len: or_default("max_value_len", default.max_value_len)?,
         keep_const_fields: request.args.is_enabled("keep_const_fields"),
     };
-    request.query.drop_pipes();
     request.query.pipes.push(Pipe::Facets(pipe));
     api.execute_json(&request, None, render).await
 }
 
 fn render(engine: &LogsqlEngine, query: &LogsqlQuery, out: &mut ResponseWriter) -> Result<(), ExecError> {
-    let mut fields: BTreeMap<ArcStr, Vec<(ArcStr, ArcStr)>> = BTreeMap::new();
+    let mut fields: BTreeMap<ArcStr, Vec<(ArcStr, u64)>> = BTreeMap::new();
     engine.run(query, &mut |rows| {
         for row in 0..rows.len() {
             let values = fields.entry(rows.get("field_name", row).into()).or_default();
-            values.push((rows.get("field_value", row).into(), rows.get("hits", row).into()));
+            let hits = rows.get("hits", row).parse().unwrap_or_default();
+            values.push((rows.get("field_value", row).into(), hits));
         }
         Ok(RowDemand::More)
     })?;
+    for values in fields.values_mut() {
+        values.sort_by(|(a, a_hits), (b, b_hits)| b_hits.cmp(a_hits).then_with(|| a.cmp(b)));
+    }
     out.append(b"{\"facets\":")?;
     out.array(&fields, |out, (name, values)| {
         let mut start = String::from("{\"field_name\":");
@@ -51,14 +54,14 @@ fn render(engine: &LogsqlEngine, query: &LogsqlQuery, out: &mut ResponseWriter) 
         start.push_str(",\"values\":");
         out.append(start.as_bytes())?;
         out.array(values, |out, (value, hits)| {
-            out.append(value_json(value, hits).as_bytes())
+            out.append(value_json(value, *hits).as_bytes())
         })?;
         out.append(b"}")
     })?;
     Ok(out.append(b"}")?)
 }
 
-fn value_json(value: &str, hits: &str) -> String {
+fn value_json(value: &str, hits: u64) -> String {
     let mut out = String::from("{\"field_value\":");
     json::write_string(&mut out, value);
     // Writing to a `String` cannot fail.

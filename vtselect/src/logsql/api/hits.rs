@@ -1,23 +1,27 @@
 //! The `hits` endpoint: the number of rows in each time step, grouped by the values of the given fields.
 
 use axum::extract::{Request, State};
+use common_plan::contract::{CaveatReason, QueryError};
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
 use super::error::LogsqlResponse;
-use super::window::StepGrid;
+use super::window::{RequestWindow, StepGrid};
 use crate::logsql::run::LogsqlEngine;
 use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::{ExecError, RowBlock, RowDemand, json};
-use vtselect_logsql::fields::TIME;
+use vtselect_logsql::fields::{MESSAGE, TIME};
 use vtselect_logsql::value::{format_rfc3339, parse_rfc3339};
+use vtselect_runner::http::ResponseWriter;
 use vtselect_runner::query::ResultKind;
 
 /// Key of the series without fields, which holds either all rows or those of the series beyond the limit.
 const NO_FIELDS: &str = "{}";
+
+/// If steps times series exceed this, empty steps are omitted, because the response would grow without any rows.
+const MAX_FILLED_POINTS: usize = 1_000_000;
 
 /// Row counts, keyed by the start of their step.
 type HitsByStep = BTreeMap<i64, u64>;
@@ -27,25 +31,31 @@ pub(super) async fn hits(State(api): State<Arc<LogsqlApi>>, request: Request) ->
     let steps = StepGrid::from_args(&args)?;
     let mut request = args.into_step_aligned_query(steps)?;
     request.result_kind = ResultKind::PlainNumbers;
-    let fields = request.args.get_all("field");
-    let max_series = request.args.get_u64("fields_limit")?;
-    if request.args.is_enabled("ignore_pipes") {
-        request.query.drop_pipes();
-    } else {
-        request.query.retain_row_preserving_pipes();
+    let mut fields = request.args.get_all("field");
+    for field in fields.iter_mut().filter(|field| field.is_empty()) {
+        field.push_str(MESSAGE);
     }
+    let max_series = request.args.get_u64("fields_limit")?;
+    request.query.retain_row_preserving_pipes();
     fields.iter().try_for_each(|field| request.check_field(field))?;
-    request.query.add_hits_pipes(steps.length, steps.shift(), &fields);
-    // Drop the final `sort` pipe, because the series are sorted here.
-    request.query.pipes.pop();
+    let count_field = request.query.add_hits_pipe(steps.length, steps.shift(), &fields);
+    let window = request.window;
     api.execute_json(&request, None, move |engine, query, out| {
-        let mut series = collect_series(engine, query, &fields)?;
+        let mut series = collect_series(engine, query, &fields, &count_field)?;
         if max_series > 0 {
             keep_largest(&mut series, usize::try_from(max_series).unwrap_or(usize::MAX));
         }
+        let step_starts = all_step_starts(&series, window, steps).unwrap_or_else(|| {
+            let warning = format!(
+                "empty steps are omitted, because the series would have more than {MAX_FILLED_POINTS} points: \
+                 increase step, or set fields_limit"
+            );
+            engine.session().caveats().add(CaveatReason::Interpretation, &warning);
+            Vec::new()
+        });
         out.append(b"{\"hits\":")?;
         out.array(&series, |out, (fields, hits)| {
-            out.append(series_json(fields, hits).as_bytes())
+            write_series(out, fields, hits, &step_starts)
         })?;
         Ok(out.append(b"}")?)
     })
@@ -56,12 +66,13 @@ fn collect_series(
     engine: &LogsqlEngine,
     query: &LogsqlQuery,
     fields: &[String],
+    count_field: &str,
 ) -> Result<BTreeMap<String, HitsByStep>, ExecError> {
     let mut series: BTreeMap<String, HitsByStep> = BTreeMap::new();
     engine.run(query, &mut |rows| {
         for row in 0..rows.len() {
             let time = parse_rfc3339(rows.get(TIME, row)).unwrap_or_default();
-            let hits: u64 = rows.get("hits", row).parse().unwrap_or_default();
+            let hits: u64 = rows.get(count_field, row).parse().unwrap_or_default();
             let row_series = series.entry(labels_json(&rows, row, fields)).or_default();
             *row_series.entry(time).or_default() += hits;
         }
@@ -107,18 +118,48 @@ fn total(hits: &HitsByStep) -> u64 {
     hits.values().sum()
 }
 
-fn series_json(fields: &str, hits: &HitsByStep) -> String {
-    let mut out = format!("{{\"fields\":{fields},\"timestamps\":[");
-    for (i, time) in hits.keys().enumerate() {
-        let comma = if i > 0 { "," } else { "" };
-        // Writing to a `String` cannot fail.
-        let _ = write!(out, "{comma}\"{}\"", format_rfc3339(*time));
-    }
-    out.push_str("],\"values\":[");
-    for (i, hits) in hits.values().enumerate() {
-        let comma = if i > 0 { "," } else { "" };
-        let _ = write!(out, "{comma}{hits}");
-    }
-    let _ = write!(out, "],\"total\":{}}}", total(hits));
-    out
+/// Returns the start of every step of `window`, or `None` if there are too many. On an unbounded side, the steps end
+/// with the first or last row.
+fn all_step_starts(series: &BTreeMap<String, HitsByStep>, window: RequestWindow, steps: StepGrid) -> Option<Vec<i64>> {
+    let times = || series.values().flat_map(BTreeMap::keys).copied();
+    let (Some(earliest), Some(latest)) = (times().min(), times().max()) else {
+        return Some(Vec::new());
+    };
+    let first = match window.start {
+        i64::MIN => earliest,
+        start => steps.step_start(start),
+    };
+    let last = match window.end {
+        i64::MAX => latest,
+        end => end.saturating_sub(1),
+    };
+    let max_steps = MAX_FILLED_POINTS.checked_div(series.len())?;
+    let starts: Vec<i64> = std::iter::successors(Some(first), |start| start.checked_add(steps.length))
+        .take_while(|start| *start <= last)
+        .take(max_steps + 1)
+        .collect();
+    (starts.len() <= max_steps).then_some(starts)
+}
+
+/// Writes a series with a 0 for each of `step_starts` that has no rows.
+fn write_series(
+    out: &mut ResponseWriter,
+    fields: &str,
+    hits: &HitsByStep,
+    step_starts: &[i64],
+) -> Result<(), QueryError> {
+    // A pipe may have moved rows out of the time range.
+    let mut times: Vec<i64> = step_starts.iter().chain(hits.keys()).copied().collect();
+    times.sort_unstable();
+    times.dedup();
+    out.append(format!("{{\"fields\":{fields},\"timestamps\":").as_bytes())?;
+    out.array(&times, |out, time| {
+        out.append(format!("\"{}\"", format_rfc3339(*time)).as_bytes())
+    })?;
+    out.append(b",\"values\":")?;
+    out.array(&times, |out, time| {
+        let count = hits.get(time).copied().unwrap_or_default();
+        out.append(count.to_string().as_bytes())
+    })?;
+    out.append(format!(",\"total\":{}}}", total(hits)).as_bytes())
 }

@@ -14,6 +14,7 @@ mod execute;
 mod facets;
 mod findings;
 mod findings_json;
+mod headers;
 mod hits;
 mod matches;
 mod multipart;
@@ -36,6 +37,7 @@ pub(crate) use openapi::analysis_openapi;
 
 use axum::Router;
 use axum::http::Uri;
+use axum::middleware::from_fn;
 use axum::routing::{MethodRouter, get};
 use error::LogsqlApiError;
 use std::sync::Arc;
@@ -88,6 +90,7 @@ impl LogsqlApi {
             .route("/query_time_range", both!(time_range::query_time_range))
             .route("/corrected_query", both!(corrected::corrected))
             .fallback(unknown_path)
+            .layer(from_fn(headers::add_response_headers))
             .with_state(Arc::new(self))
     }
 }

@@ -23,7 +23,7 @@ use super::ndjson::NdjsonWriter;
 use crate::logsql::run::LogsqlEngine;
 use vtselect_logsql::ast::pipes::{RowCountPipe, SortField, SortPipe};
 use vtselect_logsql::ast::{LogsqlQuery, Pipe};
-use vtselect_logsql::exec::{ExecError, RowBlock, RowDemand};
+use vtselect_logsql::exec::{ExecError, MemoryReservation, RowBlock, RowDemand};
 use vtselect_logsql::fields::{SpanLineWriter, TIME};
 use vtselect_runner::http::{mark_partial, send_to_client};
 use vtselect_runner::query::ResultKind;
@@ -61,7 +61,7 @@ pub(super) async fn query(State(api): State<Arc<LogsqlApi>>, request: Request) -
             })
             .await;
     }
-    let csv = csv_writer(&request)?;
+    let csv = csv_style(&request.args);
     let content_type = if csv.is_some() {
         CSV_CONTENT_TYPE
     } else {
@@ -75,7 +75,7 @@ pub(super) async fn query(State(api): State<Arc<LogsqlApi>>, request: Request) -
     }
     let (sender, mut chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
     api.runner.pool().spawn(request.args.tenant, &limits, move || {
-        produce_chunks(&engine, &query, csv.as_ref(), &sender);
+        produce_chunks(&engine, &query, csv, &sender);
     });
     let first = tokio::select! {
         biased;
@@ -105,48 +105,34 @@ fn count_lines(bytes: &[u8]) -> usize {
     bytes.split_inclusive(|byte| *byte == b'\n').count()
 }
 
-/// Returns the CSV writer if `format=csv` requests CSV instead of JSON lines.
-fn csv_writer(request: &LogsqlRequest) -> Result<Option<CsvWriter>, LogsqlApiError> {
-    let format = request.args.get("format").unwrap_or_default();
-    if !format.eq_ignore_ascii_case("csv") {
-        return Ok(None);
+/// Returns the style of CSV if `format=csv` requests it instead of JSON lines.
+fn csv_style(args: &LogsqlArgs) -> Option<CsvStyle> {
+    if !args.get("format")?.eq_ignore_ascii_case("csv") {
+        return None;
     }
-    let style = if request.args.is_enabled("raw") {
+    Some(if args.is_enabled("raw") {
         CsvStyle::Raw
-    } else if request.args.is_from_browser || request.args.get("raw").is_some() {
+    } else if args.is_from_browser || args.get("raw").is_some() {
         CsvStyle::Spreadsheet
     } else {
         CsvStyle::Script
-    };
-    let writer = CsvWriter::for_query(&request.query, style);
-    writer.map(Some).ok_or_else(|| {
-        LogsqlApiError::bad_request(
-            "format=csv requires a query with a fixed set of columns; end it with `| fields a, b`",
-        )
     })
 }
 
-/// Applies the `limit` and `offset` arguments. Selects the newest rows if the query allows it, and arbitrary rows
-/// otherwise.
+/// Applies the `limit` and `offset` arguments. Selects the newest rows, newest first, if the query allows it, and
+/// otherwise the first rows of its result.
 fn apply_limit(request: &mut LogsqlRequest) -> Result<(), LogsqlApiError> {
     let limit = request.args.get_u64("limit")?;
     let offset = request.args.get_u64("offset")?;
     let query = &mut request.query;
     if limit > 0 && query.can_return_last_rows() {
-        let by_time = |descending| {
-            vec![SortField {
-                name: TIME.to_owned(),
-                descending,
-            }]
-        };
         query.pipes.push(Pipe::Sort(SortPipe {
-            by: by_time(true),
+            by: vec![SortField {
+                name: TIME.to_owned(),
+                descending: true,
+            }],
             limit,
             offset,
-            ..SortPipe::default()
-        }));
-        query.pipes.push(Pipe::Sort(SortPipe {
-            by: by_time(false),
             ..SortPipe::default()
         }));
         return Ok(());
@@ -164,16 +150,10 @@ fn apply_limit(request: &mut LogsqlRequest) -> Result<(), LogsqlApiError> {
 fn produce_chunks(
     engine: &LogsqlEngine,
     query: &LogsqlQuery,
-    csv: Option<&CsvWriter>,
+    csv: Option<CsvStyle>,
     sender: &mpsc::Sender<ResponseChunk>,
 ) {
-    let ndjson = NdjsonWriter::for_query(query);
-    let mut span_lines = SpanLineWriter::new(engine.new_stream_cache());
-    let mut header = String::new();
-    if let Some(csv) = csv {
-        csv.write_header(&mut header);
-    }
-    let buffer = RefCell::new(header);
+    let mut buffer = String::new();
     let send_if_full = |buffer: &mut String| {
         if buffer.len() < CHUNK_BYTES {
             return Ok(());
@@ -183,12 +163,30 @@ fn produce_chunks(
         let chunk = ResponseChunk::Data(std::mem::replace(buffer, next).into());
         send_to_client(sender, chunk, engine.limits()).map_err(ExecError::from)
     };
+    let result = match csv {
+        Some(style) => write_csv(engine, query, style, &mut buffer, &send_if_full),
+        None => write_json_lines(engine, query, &mut buffer, &send_if_full),
+    };
+    let last = match &result {
+        Ok(()) => ResponseChunk::Last(buffer.into()),
+        Err(error) => ResponseChunk::Failed(LogsqlApiError::execution_failed(&query.to_string(), error)),
+    };
+    if send_to_client(sender, last, engine.limits()).is_ok() && result.is_ok() {
+        engine.mark_completed();
+    }
+}
+
+fn write_json_lines(
+    engine: &LogsqlEngine,
+    query: &LogsqlQuery,
+    buffer: &mut String,
+    flush: &impl Fn(&mut String) -> Result<(), ExecError>,
+) -> Result<(), ExecError> {
+    let ndjson = NdjsonWriter::for_query(query);
+    let mut span_lines = SpanLineWriter::new(engine.new_stream_cache());
+    let buffer = RefCell::new(buffer);
     let on_rows = &mut |rows: RowBlock| -> Result<RowDemand, ExecError> {
-        let mut buffer = buffer.borrow_mut();
-        match csv {
-            Some(csv) => csv.write_and_flush(&rows, &mut buffer, send_if_full)?,
-            None => ndjson.write_and_flush(&rows, &mut buffer, send_if_full)?,
-        }
+        ndjson.write_and_flush(&rows, &mut buffer.borrow_mut(), flush)?;
         Ok(RowDemand::More)
     };
     let on_spans = &mut |spans: Vec<Span>| -> Result<RowDemand, ExecError> {
@@ -196,18 +194,42 @@ fn produce_chunks(
         let repeated_bytes = spans.iter().map(origin_bytes).max().unwrap_or_default();
         for run in spans.chunks(MAX_REPEATED_BYTES.div_ceil(repeated_bytes.max(1))) {
             span_lines.write(run, &mut buffer);
-            send_if_full(&mut buffer)?;
+            flush(&mut buffer)?;
         }
         Ok(RowDemand::More)
     };
-    let result = engine.run_to_spans(query, on_rows, on_spans);
-    let last = match &result {
-        Ok(()) => ResponseChunk::Last(buffer.into_inner().into()),
-        Err(error) => ResponseChunk::Failed(LogsqlApiError::execution_failed(&query.to_string(), error)),
-    };
-    if send_to_client(sender, last, engine.limits()).is_ok() && result.is_ok() {
-        engine.mark_completed();
+    engine.run_to_spans(query, on_rows, on_spans)
+}
+
+fn write_csv(
+    engine: &LogsqlEngine,
+    query: &LogsqlQuery,
+    style: CsvStyle,
+    buffer: &mut String,
+    flush: &impl Fn(&mut String) -> Result<(), ExecError>,
+) -> Result<(), ExecError> {
+    if let Some(csv) = CsvWriter::for_query(query, style) {
+        csv.write_header(buffer);
+        return engine.run(query, &mut |rows| {
+            csv.write_and_flush(&rows, buffer, flush)?;
+            Ok(RowDemand::More)
+        });
     }
+    // The header depends on all rows. A separate query for the names could see other rows, and lose their fields.
+    let mut memory = MemoryReservation::for_component(engine.limits(), "CSV without a final `fields` pipe");
+    let mut blocks = Vec::new();
+    engine.run(query, &mut |rows| {
+        memory.grow(rows.memory_bytes())?;
+        blocks.push(rows);
+        Ok(RowDemand::More)
+    })?;
+    let Some(csv) = CsvWriter::for_rows(&blocks, style) else {
+        return Ok(());
+    };
+    csv.write_header(buffer);
+    blocks
+        .iter()
+        .try_for_each(|rows| csv.write_and_flush(rows, buffer, flush))
 }
 
 /// Returns the stream of response chunks. It also fails if the result became partial after the headers were sent. To

@@ -26,11 +26,11 @@ use tokio::time::{Interval, MissedTickBehavior, interval};
 use vtselect_runner::query::{QueryRunner, QuerySession};
 
 use super::LogsqlApi;
-use super::arguments::LogsqlArgs;
+use super::arguments::{LogsqlArgs, LogsqlRequest};
 use super::error::{LogsqlApiError, LogsqlResponse};
 use super::ndjson::NdjsonWriter;
 use crate::logsql::run::{LogsqlEngine, LogsqlRequestContext, SeenSpans, TailRead};
-use vtselect_logsql::ast::{LogsqlQuery, Pipe};
+use vtselect_logsql::ast::Pipe;
 use vtselect_logsql::exec::{ExecError, RowBlock, RowDemand};
 use vtselect_logsql::fields::TIME;
 use vtselect_logsql::value::{LogsqlTimeRange, SECOND, parse_rfc3339};
@@ -49,7 +49,7 @@ const EXTRA_READ_PAUSE_FACTOR: u32 = 10;
 const TOO_MANY_ROWS: &str = "too many spans match: narrow the filter";
 
 pub(super) async fn tail(State(api): State<Arc<LogsqlApi>>, request: Request) -> LogsqlResponse {
-    let request = LogsqlArgs::from_request(request).await?.into_query_without_range()?;
+    let request = LogsqlArgs::from_request(request).await?.into_query()?;
     if !request.query.can_live_tail() {
         let query = &request.query;
         return Err(LogsqlApiError::bad_request(format!(
@@ -78,11 +78,6 @@ pub(super) async fn tail(State(api): State<Arc<LogsqlApi>>, request: Request) ->
             .execute(QueryPlan::catalog(request.args.tenant, CatalogQuery::Services))
             .await?;
     }
-    let context = LogsqlRequestContext {
-        tenant: request.args.tenant,
-        now: request.eval_time.saturating_sub(1),
-        rate_seconds: None,
-    };
     let (position, first_arrival, history) = if resume_from > 0 {
         let position = resume_from.min(request.args.now);
         (position, position.saturating_sub(OVERLAP), OVERLAP)
@@ -96,9 +91,8 @@ pub(super) async fn tail(State(api): State<Arc<LogsqlApi>>, request: Request) ->
         tenant: request.args.tenant,
         session,
         runtime: Handle::current(),
-        context,
         sends_markers: request.args.is_enabled("markers"),
-        query: request.query,
+        request,
         delay,
         position,
         previous_round: None,
@@ -133,8 +127,7 @@ struct LiveTail {
     tenant: TenantId,
     session: QuerySession,
     runtime: Handle,
-    context: LogsqlRequestContext,
-    query: LogsqlQuery,
+    request: LogsqlRequest,
     sends_markers: bool,
     /// Minimum age of a row before it is sent, in nanoseconds.
     delay: i64,
@@ -195,8 +188,16 @@ impl LiveTail {
     fn run_round(&mut self) -> Result<String, ExecError> {
         let began = Instant::now();
         let now = i64::try_from(UnixNanos::now().0).unwrap_or(i64::MAX);
+        // Filters such as `_time:5m` move with the clock. Otherwise they would match no new span.
+        let query = self.request.query_at(now);
+        self.request.query = query.map_err(|error| ExecError::Invalid(error.message))?;
+        let context = LogsqlRequestContext {
+            tenant: self.tenant,
+            now,
+            rate_seconds: None,
+        };
         // Each round has its own caveats.
-        let engine = LogsqlEngine::new(self.session.auxiliary(), self.runtime.clone(), self.context.clone());
+        let engine = LogsqlEngine::new(self.session.auxiliary(), self.runtime.clone(), context);
         let mut rows = RoundRows::default();
         self.read_recent(&engine, now, &mut rows)?;
         // A node that got the request late has also shifted the window, so the next round reads it again.
@@ -274,16 +275,16 @@ impl LiveTail {
     }
 
     fn read(&self, engine: &LogsqlEngine, mut read: TailRead<'_>, found: &mut RoundRows) -> Result<(), ExecError> {
-        let own_range = self.query.time_range();
+        let own_range = self.request.query.time_range();
         if own_range != LogsqlTimeRange::ALL {
             let (start, end) = (to_unix_nanos(own_range.start), to_unix_nanos(own_range.end));
             read.filter = read.filter.and(SpanFilter::between(SpanField::Start, start.0, end.0));
         }
         // `read` replaces this range, except in subqueries.
         let start = self.position.saturating_sub(self.delay).saturating_sub(START_LOOKBACK);
-        let mut query = self.query.clone();
+        let mut query = self.request.query.clone();
         query.add_time_filter(start.min(own_range.end), i64::MAX);
-        let writer = NdjsonWriter::for_query(&self.query);
+        let writer = NdjsonWriter::for_query(&self.request.query);
         let max_bytes = engine.limits().memory_limit() / 2;
         engine.run_tail(&query, &read, &mut |rows| {
             for row in 0..rows.len() {
@@ -396,6 +397,17 @@ mod tests {
             store_span(&spans, name, 0, 1).await;
             assert_eq!(next_names(&mut lines).await, [name]);
         }
+    }
+
+    #[tokio::test]
+    async fn relative_time_filters_move_and_the_time_range_applies() {
+        let spans = Arc::new(MemoryStore::new());
+        store_span(&spans, "old", 15, 0).await;
+        store_span(&spans, "first", 0, 0).await;
+        let mut lines = tail(spans.clone(), "filter+_time:1h|fields+_time,name&start=now-10s").await;
+        assert_eq!(next_names(&mut lines).await, ["first"]);
+        store_span(&spans, "newest", 0, 0).await;
+        assert_eq!(next_names(&mut lines).await, ["newest"]);
     }
 
     /// Adds a caveat to every result of a store.

@@ -5,21 +5,29 @@ use axum::extract::Request;
 use super::arguments::LogsqlArgs;
 use super::error::LogsqlResponse;
 use super::execute::json_response;
-use common_plan::query::scalar::format_rfc3339_nanos;
-use vtselect_logsql::value::LogsqlTimeRange;
+use vtselect_logsql::plan::apply_time_offset;
+use vtselect_logsql::value::{LogsqlTimeRange, format_rfc3339};
 
 pub(super) async fn query_time_range(request: Request) -> LogsqlResponse {
-    let request = LogsqlArgs::from_request(request).await?.into_query_without_range()?;
-    let query_range = request.query.time_range();
-    let has_filter = query_range != LogsqlTimeRange::ALL;
+    let mut args = LogsqlArgs::from_request(request).await?;
+    // The query's own filter replaces `end`, so it does not refer to it.
+    args.set_default("time", "now");
+    let request = args.into_query_without_range()?;
+    let shifted = apply_time_offset(&request.query);
+    let own_range = shifted.as_ref().unwrap_or(&request.query).time_range();
+    let has_filter = own_range != LogsqlTimeRange::ALL;
     // The request's bounds are reported exactly as they were given.
-    let range = query_range.intersect(LogsqlTimeRange {
-        start: request.window.start,
-        end: request.window.end,
-    });
+    let start = match own_range.start {
+        i64::MIN => request.window.start,
+        start => start,
+    };
+    let end = match own_range.end {
+        i64::MAX => request.window.end,
+        end => end,
+    };
     Ok(json_response(format!(
         "{{\"start\":\"{}\",\"end\":\"{}\",\"hasTimeFilter\":{has_filter}}}",
-        format_rfc3339_nanos(range.start),
-        format_rfc3339_nanos(range.end)
+        format_rfc3339(start),
+        format_rfc3339(end)
     )))
 }

@@ -3,6 +3,8 @@
 use axum::extract::{Request, State};
 use axum::response::Response;
 use common_plan::query::Column;
+use common_plan::query::natural_order::compare_natural;
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -10,7 +12,7 @@ use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
 use super::error::{LogsqlApiError, LogsqlResponse};
 use crate::logsql::run::LogsqlEngine;
-use vtselect_logsql::ast::{FieldTest, LogsqlFilter, LogsqlQuery, Pipe, pipes};
+use vtselect_logsql::ast::{FieldTest, LogsqlFilter, LogsqlQuery, Pipe, parse_stream_name, pipes};
 use vtselect_logsql::exec::{ArcStr, ExecError, RowDemand, json};
 use vtselect_logsql::fields::{LogsqlField, STREAM, STREAM_ID, StreamLabels};
 use vtselect_logsql::parse::parse_pipe;
@@ -51,6 +53,7 @@ handlers! {
 }
 
 /// The kind of values that an endpoint lists.
+#[derive(Clone)]
 enum ListingKind {
     FieldNames,
     FieldValues(String),
@@ -64,9 +67,6 @@ async fn respond(api: &LogsqlApi, args: LogsqlArgs, kind: ListingKind) -> Result
     let mut request = args.into_query()?;
     let limit = request.args.get_u64("limit")?;
     let substring = request.args.get("filter").unwrap_or_default().to_owned();
-    if request.args.is_enabled("ignore_pipes") {
-        request.query.drop_pipes();
-    }
     // Pipes can turn counts into values.
     if request.query.pipes.is_empty() {
         request.result_kind = ResultKind::PlainList;
@@ -77,8 +77,11 @@ async fn respond(api: &LogsqlApi, args: LogsqlArgs, kind: ListingKind) -> Result
     let query = &mut request.query;
     let labels_only = matches!(&kind, ListingKind::LabelValues(_));
     let names_are_columns = matches!(&kind, ListingKind::LabelNames);
+    // Labels are those of `_stream`. Without pipes, they equal fields, which have fewer distinct values.
+    let reads_streams = (labels_only || names_are_columns) && !query.pipes.is_empty();
     let known_label = |name: &String| StreamLabels::names().contains(&name.as_str());
-    match kind {
+    match kind.clone() {
+        _ if reads_streams => query.pipes.push(parse_internal_pipe("field_values _stream")?),
         ListingKind::LabelValues(name) if !known_label(&name) => {
             return Ok(super::execute::json_response(r#"{"values":[]}"#.to_owned()));
         }
@@ -108,13 +111,15 @@ async fn respond(api: &LogsqlApi, args: LogsqlArgs, kind: ListingKind) -> Result
         ListingKind::LabelNames => query.pipes.push(parse_internal_pipe(&label_count_pipe())?),
     }
     api.execute_json(&request, None, move |engine, query, out| {
-        let mut values = if names_are_columns {
+        let mut values = if reads_streams {
+            hits_by_label(&hits_from_rows(engine, query)?, &kind)
+        } else if names_are_columns {
             hits_from_columns(engine, query)?
         } else {
             hits_from_rows(engine, query)?
         };
         values.retain(|(value, _)| value.contains(&substring) && !(labels_only && value.is_empty()));
-        values.sort_by(|(a, a_hits), (b, b_hits)| b_hits.cmp(a_hits).then_with(|| a.cmp(b)));
+        values.sort_by(|(a, a_hits), (b, b_hits)| b_hits.cmp(a_hits).then_with(|| compare_natural(a, b)));
         let session = engine.session();
         let mut has_unknown_hits = session.is_partial() && !session.allows_partial_numbers();
         if let Ok(limit @ 1..) = usize::try_from(limit)
@@ -171,6 +176,22 @@ fn hits_from_columns(engine: &LogsqlEngine, query: &LogsqlQuery) -> Result<Vec<V
         Ok(RowDemand::More)
     })?;
     Ok(values)
+}
+
+/// Adds up the hits of streams by the names of their labels, or by the values of one label.
+fn hits_by_label(streams: &[ValueHits], kind: &ListingKind) -> Vec<ValueHits> {
+    let mut totals: BTreeMap<ArcStr, u64> = BTreeMap::new();
+    for (stream, hits) in streams {
+        for (label, value) in parse_stream_name(stream).unwrap_or_default() {
+            let listed = match kind {
+                ListingKind::LabelValues(name) if name == label => value.as_str(),
+                ListingKind::LabelNames => label,
+                _ => continue,
+            };
+            *totals.entry(listed.into()).or_default() += hits;
+        }
+    }
+    totals.into_iter().collect()
 }
 
 fn value_json((value, hits): &ValueHits) -> String {

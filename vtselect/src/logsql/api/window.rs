@@ -2,6 +2,7 @@
 
 use super::arguments::LogsqlArgs;
 use super::error::LogsqlApiError;
+use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::value::truncate_i64;
 
 /// The half-open range from `start` to `end` in Unix nanoseconds, so adjacent windows share no row. `i64::MIN` and
@@ -43,14 +44,17 @@ impl StepGrid {
         self.zone_offset.saturating_neg()
     }
 
-    fn step_start(self, time: i64) -> i64 {
+    pub(super) fn step_start(self, time: i64) -> i64 {
         truncate_i64(time, self.length, self.shift())
     }
 }
 
 impl RequestWindow {
-    pub(super) fn is_unbounded(self) -> bool {
-        (self.start, self.end) == (i64::MIN, i64::MAX)
+    /// Limits `query` and its subqueries to the window.
+    pub(super) fn restrict(self, query: &mut LogsqlQuery) {
+        if (self.start, self.end) != (i64::MIN, i64::MAX) {
+            query.add_half_open_time_filter(self.start, self.end);
+        }
     }
 
     /// Widens the window to step boundaries, so that the first and last steps are counted in full.
@@ -64,7 +68,6 @@ impl RequestWindow {
         };
         let end = match self.end {
             i64::MAX | i64::MIN => self.end,
-            end if end <= self.start => start,
             end => steps.step_start(end - 1).saturating_add(steps.length),
         };
         Self { start, end }
@@ -96,7 +99,8 @@ mod tests {
         let day = steps(24 * HOUR, 0);
         assert_eq!(window(HOUR, 2 * HOUR).aligned_to(day), window(0, 24 * HOUR));
         assert_eq!(window(0, 24 * HOUR).aligned_to(day), window(0, 24 * HOUR));
-        assert_eq!(window(HOUR, HOUR).aligned_to(day), window(0, 0));
+        assert_eq!(window(HOUR, HOUR).aligned_to(day), window(0, 24 * HOUR));
+        assert_eq!(window(0, 0).aligned_to(day), window(0, 0));
         let shanghai = steps(24 * HOUR, 8 * HOUR);
         assert_eq!(
             window(HOUR, 17 * HOUR).aligned_to(shanghai),

@@ -22,8 +22,8 @@ pub use number::{
 pub use size::parse_size;
 pub use time_argument::{TimeArgument, TimeError, TimeRole, check_end_date, parse_unix_timestamp};
 pub use timestamp::{
-    format_iso8601, format_rfc3339, format_rfc3339_nanos, format_rfc3339_seconds, parse_digits, parse_fraction,
-    parse_iso8601, parse_rfc3339, parse_rfc3339_url_param, parse_zone, write_rfc3339,
+    format_iso8601, format_rfc3339, format_rfc3339_seconds, parse_digits, parse_fraction, parse_iso8601, parse_rfc3339,
+    parse_rfc3339_url_param, parse_zone, write_rfc3339,
 };
 
 /// Nanoseconds in a second and in the longer units.

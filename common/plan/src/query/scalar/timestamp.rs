@@ -68,11 +68,6 @@ pub fn format_iso8601(ns: i64) -> String {
     format!("{:.3}", to_timestamp(ns))
 }
 
-/// Formats Unix nanoseconds in UTC, with exactly nine fractional digits and `Z`.
-pub fn format_rfc3339_nanos(ns: i64) -> String {
-    format!("{:.9}", to_timestamp(ns))
-}
-
 fn to_timestamp(ns: i64) -> Timestamp {
     Timestamp::from_nanosecond(ns.into()).ok().debug_unwrap_or_default()
 }

@@ -98,7 +98,7 @@ trait PipeSyntax: Sized {
     /// Calls `visit` for every filter and subquery in the arguments.
     fn for_each_part(&mut self, _visit: &mut dyn FnMut(PipeChild<'_>)) {}
 
-    /// False if the pipe may remove or change a row's timestamp.
+    /// False if the pipe may remove or replace a row's timestamp.
     fn keeps_time(&self) -> bool {
         true
     }

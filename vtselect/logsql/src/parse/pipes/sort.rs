@@ -35,13 +35,6 @@ pub struct SortField {
     pub descending: bool,
 }
 
-impl SortPipe {
-    /// True if the pipe only reorders rows, without dropping or changing any.
-    pub fn only_reorders(&self) -> bool {
-        self.limit == 0 && self.offset == 0 && self.rank.is_none()
-    }
-}
-
 impl PipeSyntax for SortPipe {
     fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let by = if c.eat("by") || c.is("(") {

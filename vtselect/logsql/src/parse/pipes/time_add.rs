@@ -43,8 +43,4 @@ impl PipeSyntax for TimeAddPipe {
         write!(f, " {}", self.text)?;
         write_name(f, "at", &self.field, "_time")
     }
-
-    fn keeps_time(&self) -> bool {
-        self.field != "_time"
-    }
 }
