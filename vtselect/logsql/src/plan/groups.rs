@@ -365,8 +365,17 @@ fn has_same_buckets(field: &LogsqlField, bucket: &BucketSpec) -> bool {
 
 /// Returns the filter for the rows that a call uses. `row_any` only picks a row that has one of its fields.
 fn rows_of_call(call: &StatsCall) -> Option<LogsqlFilter> {
+    // Storage could not test whether the fields of the time and the stream have a value.
+    let is_in_every_span = |field: &FieldPattern| {
+        let resolved = LogsqlField::resolve(field.as_str());
+        field.is_all()
+            || matches!(
+                resolved,
+                LogsqlField::Time | LogsqlField::Stream | LogsqlField::StreamId
+            )
+    };
     let fields = match &call.func {
-        StatsFunc::RowAny(f) if !f.fields.iter().any(FieldPattern::is_all) => &f.fields,
+        StatsFunc::RowAny(f) if !f.fields.iter().any(is_in_every_span) => &f.fields,
         _ => return call.condition.clone(),
     };
     let has_value =
