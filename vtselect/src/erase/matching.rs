@@ -152,7 +152,6 @@ impl EraseApi {
         let request = LogsqlRequestContext {
             tenant: caller.tenant,
             now,
-            rate_seconds: None,
         };
         // Keep this clone until the task's own error is known, because dropping the session cancels the query.
         let retained_engine = LogsqlEngine::new(session, Handle::current(), request);

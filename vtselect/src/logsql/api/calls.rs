@@ -107,7 +107,7 @@ pub(super) async fn get_service_graph(State(api): State<Arc<LogsqlApi>>, request
             )));
         }
     };
-    api.execute_json(&request, None, move |engine, query, out| {
+    api.execute_json(&request, move |engine, query, out| {
         let summary = engine.plan_for_shape(query, QueryShape::ServiceGraph(ServiceGraphQuery::summary()))?;
         let details = QueryPlan {
             shape: QueryShape::ServiceGraph(if tests_environment(&summary.filter) {

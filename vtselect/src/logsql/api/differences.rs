@@ -127,7 +127,7 @@ pub(super) async fn compare_span_sets(State(api): State<Arc<LogsqlApi>>, request
     let few = request.args.is_enabled("few");
     let with_events = request.args.is_enabled("events");
     let max_blocks = request.args.get_u64("max_blocks")?;
-    api.execute_json(&request, None, move |engine, query, out| {
+    api.execute_json(&request, move |engine, query, out| {
         let mut base_plan = engine.plan_for_shape(query, QueryShape::Columns)?;
         let comparison = SpanSetComparison {
             tenant: base_plan.tenant,

@@ -27,11 +27,7 @@ impl LogsqlApi {
     /// Waits for a concurrency slot. The caller must keep the separately returned engine while it waits for the result.
     /// Otherwise the session would end on the worker thread and cancel the query, and the caller might see the
     /// cancellation before the task's own error.
-    pub(super) async fn admit(
-        &self,
-        request: &LogsqlRequest,
-        rate_seconds: Option<f64>,
-    ) -> Result<(AdmittedQuery, LogsqlEngine), LogsqlApiError> {
+    pub(super) async fn admit(&self, request: &LogsqlRequest) -> Result<(AdmittedQuery, LogsqlEngine), LogsqlApiError> {
         let mut session = self
             .runner
             .begin(request.args.tenant, request.timeout, request.query_request()?)
@@ -58,7 +54,6 @@ impl LogsqlApi {
         let context = LogsqlRequestContext {
             tenant: request.args.tenant,
             now: request.eval_time.saturating_sub(1),
-            rate_seconds,
         };
         let engine = LogsqlEngine::new(session, Handle::current(), context);
         let query = request.query.clone();
@@ -71,11 +66,10 @@ impl LogsqlApi {
     pub(super) async fn execute_json(
         &self,
         request: &LogsqlRequest,
-        rate_seconds: Option<f64>,
         work: impl FnOnce(&LogsqlEngine, &LogsqlQuery, &mut ResponseWriter) -> Result<(), ExecError> + Send + 'static,
     ) -> Result<Response, LogsqlApiError> {
         let started_at = Instant::now();
-        let (AdmittedQuery { engine, query, guard }, _session) = self.admit(request, rate_seconds).await?;
+        let (AdmittedQuery { engine, query, guard }, _session) = self.admit(request).await?;
         let explain = request.args.is_enabled("explain");
         let limits = engine.limits().clone();
         // The output has its own budget, because the result may already use most of the query's.

@@ -31,7 +31,7 @@ pub(super) async fn facets(State(api): State<Arc<LogsqlApi>>, request: Request) 
         keep_const_fields: request.args.is_enabled("keep_const_fields"),
     };
     request.query.pipes.push(Pipe::Facets(pipe));
-    api.execute_json(&request, None, render).await
+    api.execute_json(&request, render).await
 }
 
 fn render(engine: &LogsqlEngine, query: &LogsqlQuery, out: &mut ResponseWriter) -> Result<(), ExecError> {

@@ -78,7 +78,7 @@ pub(super) async fn respond_to_args<A: Send + 'static, R: Serialize + 'static>(
             out.json(&json!(response)).map_err(ExecError::from)
         })
     };
-    api.execute_json(&request, None, work).await
+    api.execute_json(&request, work).await
 }
 
 fn bounded_range(range: TimeRange, now: UnixNanos) -> TimeRange {

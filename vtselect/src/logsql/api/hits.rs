@@ -40,7 +40,7 @@ pub(super) async fn hits(State(api): State<Arc<LogsqlApi>>, request: Request) ->
     fields.iter().try_for_each(|field| request.check_field(field))?;
     let count_field = request.query.add_hits_pipe(steps.length, steps.shift(), &fields);
     let window = request.window;
-    api.execute_json(&request, None, move |engine, query, out| {
+    api.execute_json(&request, move |engine, query, out| {
         let mut series = collect_series(engine, query, &fields, &count_field)?;
         if max_series > 0 {
             keep_largest(&mut series, usize::try_from(max_series).unwrap_or(usize::MAX));

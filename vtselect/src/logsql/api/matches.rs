@@ -31,7 +31,7 @@ pub(super) async fn list_matched_values(State(api): State<Arc<LogsqlApi>>, reque
         0 => DEFAULT_LIMIT,
         limit => usize::try_from(limit).unwrap_or(usize::MAX),
     };
-    api.execute_json(&request, None, move |engine, query, out| {
+    api.execute_json(&request, move |engine, query, out| {
         Ok(out.json(&engine.matched_values(query, limit)?)?)
     })
     .await

@@ -55,7 +55,7 @@ pub(super) async fn query(State(api): State<Arc<LogsqlApi>>, request: Request) -
     apply_limit(&mut request)?;
     if request.args.is_enabled("explain") {
         return api
-            .execute_json(&request, None, |engine, query, _| {
+            .execute_json(&request, |engine, query, _| {
                 engine.run(query, &mut |_| Ok(RowDemand::More))?;
                 Ok(())
             })
@@ -68,7 +68,7 @@ pub(super) async fn query(State(api): State<Arc<LogsqlApi>>, request: Request) -
         NDJSON_CONTENT_TYPE
     };
     let header_lines = usize::from(csv.is_some());
-    let (AdmittedQuery { engine, query, guard }, _session) = api.admit(&request, None).await?;
+    let (AdmittedQuery { engine, query, guard }, _session) = api.admit(&request).await?;
     let limits = engine.limits().clone();
     if let Some(warning) = request.args.format_warning().filter(|_| csv.is_none()) {
         limits.caveats().add(CaveatReason::NoEffect, &warning);

@@ -36,7 +36,7 @@ async fn respond_instant(api: &LogsqlApi, request: Request) -> Result<Response, 
         .stats_columns()
         .map_err(|e| LogsqlApiError::bad_request(e.to_string()))?;
     let eval_time = request.eval_time;
-    api.execute_json(&request, None, move |engine, query, out| {
+    api.execute_json(&request, move |engine, query, out| {
         render_vector(engine, query, &columns, eval_time, out)?;
         Ok(engine.session().check_numbers()?)
     })
@@ -51,8 +51,7 @@ async fn respond_range(api: &LogsqlApi, request: Request) -> Result<Response, Lo
     let mut columns = columns.map_err(|error| LogsqlApiError::bad_request(error.to_string()))?;
     // The time is the timestamp of each point, not a label.
     columns.labels.retain(|label| label != TIME);
-    let seconds = steps.length as f64 / SECOND as f64;
-    api.execute_json(&request, Some(seconds), move |engine, query, out| {
+    api.execute_json(&request, move |engine, query, out| {
         render_matrix(engine, query, &columns, out)?;
         Ok(engine.session().check_numbers()?)
     })

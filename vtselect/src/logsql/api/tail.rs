@@ -194,7 +194,6 @@ impl LiveTail {
         let context = LogsqlRequestContext {
             tenant: self.tenant,
             now,
-            rate_seconds: None,
         };
         // Each round has its own caveats.
         let engine = LogsqlEngine::new(self.session.auxiliary(), self.runtime.clone(), context);

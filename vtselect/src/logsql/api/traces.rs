@@ -48,7 +48,7 @@ pub(super) async fn list_traces(State(api): State<Arc<LogsqlApi>>, request: Requ
     let mut request = LogsqlArgs::from_request(request).await?.into_filter()?;
     request.result_kind = ResultKind::Traces;
     let params = TraceListParams::from_request(&request)?;
-    api.execute_json(&request, None, move |engine, query, out| {
+    api.execute_json(&request, move |engine, query, out| {
         params.query_page(engine, query, out)
     })
     .await

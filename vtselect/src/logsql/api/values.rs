@@ -110,7 +110,7 @@ async fn respond(api: &LogsqlApi, args: LogsqlArgs, kind: ListingKind) -> Result
         ListingKind::FieldNames => query.pipes.push(parse_internal_pipe("field_names")?),
         ListingKind::LabelNames => query.pipes.push(parse_internal_pipe(&label_count_pipe())?),
     }
-    api.execute_json(&request, None, move |engine, query, out| {
+    api.execute_json(&request, move |engine, query, out| {
         let mut values = if reads_streams {
             hits_by_label(&hits_from_rows(engine, query)?, &kind)
         } else if names_are_columns {

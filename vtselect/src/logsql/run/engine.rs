@@ -40,8 +40,6 @@ pub struct LogsqlRequestContext {
     pub tenant: TenantId,
     /// The evaluation time, in Unix nanoseconds.
     pub now: i64,
-    /// The divisor for rates. Defaults to the length of each query's time range.
-    pub rate_seconds: Option<f64>,
 }
 
 /// Runs the queries of one request. Cheap to clone.
@@ -243,11 +241,11 @@ impl LogsqlEngine {
     }
 
     pub(super) fn exec_context(&self, query: &LogsqlQuery) -> ExecContext {
-        let range_seconds = || query.time_range().length().map(|length| length as f64 / SECOND as f64);
+        let range_seconds = query.time_range().length().map(|length| length as f64 / SECOND as f64);
         ExecContext {
             query: self.limits().clone(),
             now: self.inner.request.now,
-            rate_seconds: self.inner.request.rate_seconds.or_else(range_seconds).unwrap_or(1.0),
+            rate_seconds: range_seconds.unwrap_or(1.0),
             subqueries: Arc::new(self.clone()),
         }
     }
