@@ -12,8 +12,8 @@ if [ -z "${VICTORIATRACES_BIN:-}" ]; then
   skip 'all tests' 'needs a VictoriaTraces binary in VICTORIATRACES_BIN'
   exit 0
 fi
-if ! python3 -c 'import opentelemetry.proto, pytest' 2>/dev/null; then
-  skip 'all tests' 'needs opentelemetry-proto and pytest (PyPI)'
+if ! python3 -c 'import httpx, opentelemetry.proto, pytest' 2>/dev/null; then
+  skip 'all tests' 'needs httpx, opentelemetry-proto and pytest (PyPI)'
   exit 0
 fi
 
@@ -22,4 +22,4 @@ scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 # SIGINT makes pytest run its teardown, which stops the servers.
 timeout --foreground --signal=INT --kill-after=30 1500 \
-  python3 -m pytest -p no:cacheprovider --basetemp="$scratch/pytest" -q --tb=short -rsfE victoriatraces "$@"
+  python3 -m pytest -p no:cacheprovider --basetemp="$scratch/pytest" -q -s --tb=short -rsfE victoriatraces "$@"
