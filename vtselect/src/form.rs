@@ -7,7 +7,7 @@ use axum::http::request::Parts;
 use common_server::http::victoriatraces::{RouteGroup, check_options};
 use vtselect_runner::http::read_body;
 
-const MAX_FORM_BYTES: usize = 1 << 20;
+pub(crate) const MAX_FORM_BYTES: usize = 1 << 20;
 
 /// Returns the parameters of the form in `body`, if it has one, followed by those of the URL. They are still encoded.
 pub(crate) async fn read_form_and_url<F: ApiErrorFormat>(

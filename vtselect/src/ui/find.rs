@@ -4,10 +4,12 @@
 use super::UiApi;
 use super::error::UiApiError;
 use super::request::{UiRequest, render_json};
+use crate::form::MAX_FORM_BYTES;
 use crate::uploaded_file::{FileContents, read_upload};
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response;
+use bytes::Bytes;
 use common_model::ids::TraceId;
 use common_model::span::Span;
 use common_model::time::{TimeRange, UnixNanos};
@@ -29,30 +31,52 @@ struct MatchingSpan {
     kind: i32,
 }
 
-/// `GET /select/ui/find?trace_id=…&query=…`. A span may be listed twice.
-pub(super) async fn in_stored_trace(State(api): State<Arc<UiApi>>, request: UiRequest) -> Result<Response, UiApiError> {
-    let trace: Vec<TraceId> = request.ids("trace_id", 1)?;
-    let filter = parse_filter(&request)?;
-    let projection = RowProjection::Columns(vec![Column::Field(SpanField::SpanId), Column::Field(SpanField::Kind)]);
-    let write = |out: &mut ResponseWriter, parts: Vec<ResultRowBatch>| write_matches(out, spans_of_rows(&parts));
-    request.respond_with_rows(&api, &trace, filter, projection, write).await
-}
-
-/// `POST /select/ui/find?query=…`, with a trace file as the body. `trace_id` selects one of its traces. The response is
-/// partial if a part of the file cannot be read.
-pub(super) async fn in_file(
+/// `GET` or `POST /select/ui/find?trace_id=…&query=…`. Searches the trace file in the body, or else the stored trace. A
+/// span may be listed twice.
+pub(super) async fn find(
     State(api): State<Arc<UiApi>>,
     request: UiRequest,
     body: Body,
 ) -> Result<Response, UiApiError> {
+    let body = read_upload(body).await?;
+    let (query, file) = match request.params.get("query") {
+        Some(query) => (query.to_owned(), body),
+        None => split_off_query(&body)?,
+    };
+    let filter = parse_filter(&query)?;
+    if file.is_empty() {
+        in_stored_trace(&api, &request, filter).await
+    } else {
+        in_file(&api, &request, filter, file).await
+    }
+}
+
+/// A query that is too long for a URL is the first line of the body, as a JSON string. Returns it and the other lines.
+fn split_off_query(body: &Bytes) -> Result<(String, Bytes), UiApiError> {
+    let line = body.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default();
+    if line.len() > MAX_FORM_BYTES {
+        let message = format!("the query is longer than {MAX_FORM_BYTES} bytes");
+        return Err(UiApiError::bad_request(message));
+    }
+    let query: String = serde_json::from_slice(line).map_err(|_| UiApiError::bad_request("query is missing"))?;
+    Ok((query, body.slice(line.len()..)))
+}
+
+async fn in_stored_trace(api: &UiApi, request: &UiRequest, filter: SpanFilter) -> Result<Response, UiApiError> {
+    let trace: Vec<TraceId> = request.ids("trace_id", 1)?;
+    let projection = RowProjection::Columns(vec![Column::Field(SpanField::SpanId), Column::Field(SpanField::Kind)]);
+    let write = |out: &mut ResponseWriter, parts: Vec<ResultRowBatch>| write_matches(out, spans_of_rows(&parts));
+    request.respond_with_rows(api, &trace, filter, projection, write).await
+}
+
+/// `trace_id` selects one of the file's traces. The response is partial if a part of the file cannot be read.
+async fn in_file(api: &UiApi, request: &UiRequest, filter: SpanFilter, file: Bytes) -> Result<Response, UiApiError> {
     let trace: Option<TraceId> = match request.params.get("trace_id") {
         Some(_) => request.ids("trace_id", 1)?.pop(),
         None => None,
     };
-    let filter = parse_filter(&request)?;
-    let body = read_upload(body).await?;
     let session = request.begin_session(&api.runner).await?;
-    let FileContents { mut spans, problem, .. } = FileContents::parse(body, &session).await?;
+    let FileContents { mut spans, problem, .. } = FileContents::parse(file, &session).await?;
     let response = render_json(&session, move |out| {
         spans.retain(|span| trace.is_none_or(|trace| span.trace_id == trace));
         out.hold(spans_bytes(&spans))?;
@@ -61,10 +85,8 @@ pub(super) async fn in_file(
     Ok(mark_partial(response.await?, problem.is_some()))
 }
 
-/// Translates `query` to the condition that storage evaluates for the same filter in a LogsQL query.
-fn parse_filter(request: &UiRequest) -> Result<SpanFilter, UiApiError> {
-    let text = request.params.get("query");
-    let text = text.ok_or_else(|| UiApiError::bad_request("query is missing"))?;
+/// Translates `text` to the condition that storage evaluates for the same filter in a LogsQL query.
+fn parse_filter(text: &str) -> Result<SpanFilter, UiApiError> {
     let context = ParseContext::at(UnixNanos::now().0.cast_signed());
     let mut query = parse_user_query(text, &context).map_err(|error| UiApiError::bad_request(error.to_string()))?;
     query

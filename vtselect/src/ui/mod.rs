@@ -177,7 +177,7 @@ impl UiApi {
             .route("/compare", get(compare::compare))
             .route("/conversation", get(conversation::conversation))
             .route("/explain", post(outline::explain))
-            .route("/find", get(find::in_stored_trace).post(find::in_file))
+            .route("/find", get(find::find).post(find::find))
             .route("/message", get(conversation::message))
             .route("/missing", get(missing::missing))
             .route("/outline", get(outline::outline))

@@ -273,14 +273,17 @@ async fn find_has_the_same_result_for_a_stored_trace_and_a_file() {
     ];
     for (query, expected) in [
         ("name:=pay", Ok(json!([{"id": "0202020202020202", "kind": 2}]))),
-        ("name:=pay+_time:1h", Ok(json!([]))),
-        ("name:=pay+%7C+limit+1", Err("without pipes")),
+        ("name:=pay _time:1h", Ok(json!([]))),
+        ("name:=pay | limit 1", Err("without pipes")),
         ("name:eq_field(kind)", Err("does not support")),
     ] {
-        let path = format!("/select/ui/find?trace_id={}&query={query}", id(7));
+        let path = format!("/select/ui/find?trace_id={}", id(7));
+        let with_query = format!("{path}&query={}", query.replace(' ', "+").replace('|', "%7C"));
         for request in [
-            Request::get(&path).body(Body::empty()),
-            Request::post(&path).body(Body::from(file.clone())),
+            Request::get(&with_query).body(Body::empty()),
+            Request::post(&with_query).body(Body::from(file.clone())),
+            Request::post(&path).body(Body::from(format!("{query:?}\n"))),
+            Request::post(&path).body(Body::from(format!("{query:?}\n{file}"))),
         ] {
             let (status, body) = send_request(source_with(&stored).await, request.unwrap()).await;
             match &expected {

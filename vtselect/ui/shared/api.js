@@ -27,12 +27,15 @@ export class ApiError extends Error {
 /** Servers and proxies reject URLs that are much longer. */
 const MAX_URL_QUERY_LENGTH = 4000;
 
+/** @param {URLSearchParams} params */
+export const isTooLongForUrl = (params) => params.toString().length > MAX_URL_QUERY_LENGTH;
+
 /**
- * True if the parameters must be sent as a form. All endpoints that take a query accept one.
+ * True if the parameters must be sent as a form. All query APIs accept one.
  * @param {string} path
  * @param {URLSearchParams} form
  */
-const needsPost = (path, form) => /^(logsql\/|tempo\/api\/(search$|metrics\/))/.test(path) && form.toString().length > MAX_URL_QUERY_LENGTH;
+const needsPost = (path, form) => /^(logsql\/|tempo\/api\/(search$|metrics\/))/.test(path) && isTooLongForUrl(form);
 
 let partialAllowed = false;
 let lastPartialReason = '';
@@ -100,12 +103,12 @@ export async function apiFetch(path, params = {}, options = {}) {
   };
   // On Back, browsers would reuse a cached response, which may belong to another tenant.
   const init = { headers, signal: options.signal ?? null, cache: /** @type {const} */ ('no-store') };
+  const body = options.body ?? (options.post || needsPost(path, form) ? form : null);
+  if (body !== form) for (const [name, value] of form) url.searchParams.append(name, value);
   /** @type {Response} */
   let response;
   try {
-    if (options.post || options.body !== undefined || needsPost(path, form))
-      response = await fetch(url, { ...init, method: 'POST', body: options.body ?? form });
-    else response = await fetch(form.size ? `${url}${url.search ? '&' : '?'}${form}` : url, init);
+    response = await fetch(url, { ...init, method: body === null ? 'GET' : 'POST', body });
   } catch (error) {
     if (options.signal?.aborted) throw error;
     throw new ApiError(0, 'The server cannot be reached');

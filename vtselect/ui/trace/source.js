@@ -1,7 +1,7 @@
 // Trace sources: the server, or a file that was dropped on a page.
 
 import { serverInfo } from '../shared/about.js';
-import { fetchJson } from '../shared/api.js';
+import { fetchJson, isTooLongForUrl } from '../shared/api.js';
 import { currentFile } from '../shared/file.js';
 import { fetchAnnotations, toAnnotation } from './annotations.js';
 import { readOtlp } from './otlp.js';
@@ -49,10 +49,7 @@ export function serverSource(traceId, attribute = '') {
       return { trace: readOutlines(value)[0] ?? null, partial: partial || value.partial === true, truncation: value.truncation };
     },
     spans: (ids, signal) => fetchSpans(traceId, ids, { signal }),
-    async find(query, signal) {
-      const { value, partial } = await fetchJson('ui/find', { trace_id: traceId, query }, { signal });
-      return { spans: value.spans, partial };
-    },
+    find: (query, signal) => fetchMatches(traceId, query, { signal }),
     findWithEvents(signal) {
       return this.find(HAS_EVENTS, signal);
     },
@@ -69,6 +66,18 @@ async function fetchSpans(traceId, ids, options) {
     found.push(...readOtlp((await fetchJson(`ui/spans?${params}`, {}, options)).value));
   }
   return found;
+}
+
+/**
+ * @param {string | null} traceId @param {string} query
+ * @param {{ signal: AbortSignal, body?: string | Blob }} options `body`: a file to search instead of the stored trace
+ * @returns {Promise<FoundSpans>}
+ */
+async function fetchMatches(traceId, query, options) {
+  const { value, partial } = await (isTooLongForUrl(new URLSearchParams({ query }))
+    ? fetchJson('ui/find', { trace_id: traceId }, { ...options, body: new Blob([`${JSON.stringify(query)}\n`, options.body ?? '']) })
+    : fetchJson('ui/find', { trace_id: traceId, query }, options));
+  return { spans: value.spans, partial };
 }
 
 /** @returns {TraceSource | null} Null after a reload: files are not stored */
@@ -117,12 +126,12 @@ export function fileSource() {
  */
 async function findInFile({ trace, original }, query, signal) {
   // The original may have further traces.
-  const path = `ui/find?${new URLSearchParams(original ? { query, trace_id: trace.traceID } : { query })}`;
+  const traceId = original ? trace.traceID : null;
   /** @type {FoundSpans} */
   const found = { spans: [], partial: false };
   for (const body of original ? [original] : splitForUpload(trace)) {
-    const { value, partial } = await fetchJson(path, {}, { body, signal });
-    found.spans = found.spans.concat(value.spans);
+    const { spans, partial } = await fetchMatches(traceId, query, { body, signal });
+    found.spans = found.spans.concat(spans);
     found.partial ||= partial;
   }
   return found;
