@@ -43,7 +43,12 @@ before(async () => {
     );
     const preview = span('preview', STAGING, { start });
     const login = span('sso', {}, { trace: preview.trace, parent: preview.id, start, ...(age % 2 === 0 && { failure: 'no session' }) });
-    return [...production, preview, login];
+    const audit = span(
+      'audit',
+      { 'deployment.environment.name': 'production' },
+      { trace: preview.trace, parent: preview.id, start, ...(age % 2 === 0 && { failure: 'full' }) },
+    );
+    return [...production, preview, login, audit];
   });
   await send(server.url, [
     ...traffic.flat(),
@@ -91,14 +96,19 @@ test('the selected environment restricts every page of the top bar', async () =>
   await page.close();
 });
 
-test('the map of an environment has a failing dependency without one, and its link finds the calls', async () => {
-  const page = await open('map', { env: 'staging', view: 'table' });
+test('the map of an environment has the failing dependencies with another one or none, and its link finds the calls', async () => {
+  const page = await open('map', { env: 'staging' });
+  for (const callee of ['sso', 'audit'])
+    await page.getByRole('link', { name: new RegExp(`preview calls ${callee}: .* 50(\\.0)? % failed`) }).waitFor();
+  assert.equal(await page.locator('.map path.bad').count(), 2);
+  await page.goto(`${server.url}/ui/map?env=staging&view=table&${range}`);
   const row = page.getByRole('row', { name: /preview.*sso/ });
   await row.locator('.failed').waitFor();
   await row.getByRole('link').click();
   await page.locator('main[data-page=explore]', { hasText: 'GET /sso' }).waitFor();
   await page.goto(`${server.url}/ui/services?service=preview&env=staging&${range}`);
-  await page.locator('section', { hasText: 'Callers and callees' }).getByRole('row', { name: /sso/ }).locator('.failed').waitFor();
+  const calls = page.locator('section', { hasText: 'Callers and callees' });
+  for (const name of [/sso/, /audit/]) await calls.getByRole('row', { name }).locator('.failed').waitFor();
   await page.close();
 });
 

@@ -108,6 +108,8 @@ test('a filter erases only the listed data unless it is widened, and nothing tha
   await send(server.url, [...trace(3, 'bob'), ...trace(4, 'bob', 30), ...trace(5, 'eve')]);
   const { page, dialog, press } = await dialogAt(`?q=${encodeURIComponent('"span_attr:customer":=bob')}`);
   await dialog.getByLabel('One attribute').check();
+  await press('Count');
+  await dialog.getByRole('alert').getByText('the key of the attribute to erase is missing').waitFor();
   await dialog.getByLabel('Key').fill('customer');
   await browser.picture(page, 'erase-filter');
   await press('Count');

@@ -14,6 +14,7 @@ const NOW = Date.now();
 const HOUR = 3_600_000;
 const SEED = Number(process.env['VT_UI_SEED'] ?? 1);
 const CUSTOMER_UUID = '3f2b8c1e-9d4a-4b6f-8a21-5c7e0d9f1a34';
+const STACK_TRACE = 'at "shop/Cart.load(Cart.java:12)" '.repeat(200).trim();
 const random = new Random(SEED);
 
 /** @param {Partial<Span>} span @returns {Span} */
@@ -96,6 +97,11 @@ before(async () => {
     request({ failure: 'no cart for customer.id=556' }),
     request({ attributes: { statement: 'SELECT price\n  FROM rates' } }),
     request({ events: [{ name: 'exception', attributes: { 'exception.type': 'KeyError', 'exception.message': "'GBP'" } }] }),
+    ...requests(12, { failure: 'expected status=200, got 503' }),
+    ...requests(17, { failure: 'List<String> cannot be cast to Map' }),
+    ...requests(20, { failure: 'db:5432 unreachable' }),
+    ...requests(8, { attributes: { 'customer.id': 'cust-42' } }),
+    ...requests(7, { attributes: { stack: STACK_TRACE } }),
     ...requests(2, { attributes: { 'customer.id': 123 } }),
     ...requests(5, { attributes: { 'customer.id': 1234 } }),
     ...requests(4, { attributes: { 'customer.id': CUSTOMER_UUID } }),
@@ -111,8 +117,10 @@ after(() => browser.close(server));
 const visit = (path = '') => browser.page(`${server.url}/ui/${path}`);
 /** @param {Page} page */
 const filterInput = (page) => page.getByRole('combobox', { name: /^Filter/ });
+/** A long query is in the fragment. @param {URL} url */
+const queryOf = (url) => url.searchParams.get('q') ?? new URLSearchParams(url.hash.slice(1)).get('q');
 /** @param {Page} page */
-const currentQuery = (page) => new URL(page.url()).searchParams.get('q');
+const currentQuery = (page) => queryOf(new URL(page.url()));
 /** @param {Page} page @param {string} traces */
 const waitForTraces = (page, traces) => page.locator('.view').getByText(traces, { exact: true }).waitFor();
 
@@ -121,13 +129,13 @@ async function addFilter(page, text) {
   const before = currentQuery(page);
   await filterInput(page).fill(text);
   await filterInput(page).press('Enter');
-  await page.waitForURL((url) => url.searchParams.get('q') !== before);
+  await page.waitForURL((url) => queryOf(url) !== before);
 }
 
 /** @param {Page} page */
 async function removeFilter(page) {
   await page.getByRole('button', { name: /^Remove / }).click();
-  await page.waitForURL((url) => !url.searchParams.get('q'));
+  await page.waitForURL((url) => !queryOf(url));
 }
 
 test(`stored values are found as they are, and by their key (seed ${SEED})`, async (context) => {
@@ -151,6 +159,30 @@ test('a text is found across line breaks, in quotes although it has a known key,
     await waitForTraces(page, '1 trace');
     await removeFilter(page);
     await page.locator('.traces tbody tr').nth(1).waitFor();
+  }
+});
+
+test('messages that resemble filters, comparisons in other notations, and a text too long for a URL are found', async (context) => {
+  const page = await visit();
+  // The default limit of nginx.
+  await page.route(
+    (url) => url.href.length > 8192,
+    (route) => route.fulfill({ status: 414 }),
+  );
+  for (const [typed = '', traces = ''] of [
+    ['expected status=200, got 503', '12 traces'],
+    ['List<String> cannot be cast', '17 traces'],
+    ['"expected status=200, got 503"', '12 traces'],
+    ['db:5432 unreachable', '20 traces'],
+    [CUSTOMER_UUID, '4 traces'],
+    ['customer.id == 7', '3 traces'],
+    ["customer.id='cust-42'", '8 traces'],
+    [STACK_TRACE, '7 traces'],
+  ]) {
+    context.diagnostic(typed.slice(0, 40));
+    await addFilter(page, typed);
+    await waitForTraces(page, traces);
+    await removeFilter(page);
   }
 });
 

@@ -35,10 +35,18 @@ let browser;
 let server;
 let folder = '';
 
+const LEAVING_USER = `
+[[user]]
+name = "carl"
+password_hash = "$2b$04$EGdrhbKUv8Oc9vGiXX0HQOo7/Y02M3gu7bREmrhnVk7cCKshM98su"
+permissions = ["select"]
+tenants = ["0:0"]
+`;
+
 before(async () => {
   folder = await mkdtemp(join(tmpdir(), 'ui-users-'));
   const file = join(folder, 'users.toml');
-  await writeFile(file, USERS);
+  await writeFile(file, USERS + LEAVING_USER);
   [browser, server] = await Promise.all([openBrowser(), startServer([`--auth.config=${file}`])]);
 });
 after(async () => {
@@ -91,6 +99,19 @@ test('a sign-out clears the other tabs, which their user can resume', async () =
   await signIn(live, 'ann');
   await openUserMenu(live);
   assert.match(live.url(), /\/ui\/live/);
+});
+
+test('Live ends when its user is deleted, and the next user of the tab sees none of its spans', async () => {
+  const page = await browser.page(`${server.url}/ui/live`, { mayFail: true });
+  await signIn(page, 'carl');
+  await sendSpan('bonus');
+  await page.getByText('bonus').waitFor();
+  await writeFile(join(folder, 'users.toml'), USERS);
+  await signInForm(page).waitFor();
+  await sendSpan('bonus');
+  await signIn(page, 'bob');
+  await page.getByTitle('Tenant').filter({ hasText: '2:0' }).waitFor();
+  assert.equal(await page.getByText('bonus').count(), 0);
 });
 
 test('the next user of a tab gets nothing of the previous one', async () => {

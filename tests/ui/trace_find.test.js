@@ -24,6 +24,29 @@ const details = (page) => page.getByRole('complementary', { name: 'Details' });
 /** @param {Page} page @param {string} name */
 const openTab = (page, name) => page.getByRole('navigation', { name: 'Trace views' }).getByRole('link', { name }).click();
 
+/**
+ * Waits until so many marks stand out below the root of the flame graph. Spans that do not match are translucent.
+ * @param {Page} page @param {{ failed: number, other: number }} expected
+ */
+const expectFlameMarks = (page, expected) =>
+  page.waitForFunction(({ failed, other }) => {
+    const canvas = /** @type {HTMLCanvasElement} */ (document.querySelector('.flame canvas'));
+    const probe = document.body.appendChild(document.createElement('i'));
+    probe.style.color = 'var(--failed)';
+    const sample = /** @type {CanvasRenderingContext2D} */ (document.createElement('canvas').getContext('2d'));
+    sample.fillStyle = getComputedStyle(probe).color;
+    probe.remove();
+    sample.fillRect(0, 0, 1, 1);
+    const pixels = (/** @type {ImageData | undefined} */ image) => [...new Uint32Array(image?.data.buffer ?? new ArrayBuffer(0))];
+    const [failedColor] = pixels(sample.getImageData(0, 0, 1, 1));
+    const context = canvas.getContext('2d');
+    const [ruler, secondLane] = [0, 54].map((top) => pixels(context?.getImageData(0, top * devicePixelRatio, canvas.width, 1)));
+    const opaque = secondLane?.map((color, x) => (color >>> 24 === 255 && !ruler?.[x] ? color : 0)) ?? [];
+    // A line of the ruler may divide a mark.
+    const marks = opaque.filter((color, x) => color && !opaque[x - 1] && !opaque[x - 2]);
+    return marks.filter((color) => color === failedColor).length === failed && marks.length === failed + other;
+  }, expected);
+
 const SEED = 7;
 /** Each `@@` becomes a random word. */
 const AWKWARD_TEXTS = [
@@ -99,6 +122,41 @@ test('values from all levels are found as they are typed, in a stored trace and 
     .waitFor();
 });
 
+test('a text that is too long for a URL is found, in a stored trace and in a dropped file', async () => {
+  const stackTrace = 'at "shop/Cart.load(Cart.java:12)" '.repeat(200).trim();
+  const withStackTrace = () =>
+    awkwardTrace(new Random(SEED), randomBytes(16).toString('hex')).map((span, index) =>
+      index === 1 || index === 2 ? { ...span, attributes: { stack: stackTrace } } : span,
+    );
+  const stored = withStackTrace();
+  await send(server, stored);
+  const page = await browser.page(pathAtRoot(stored[0]?.trace ?? ''));
+  // The default limit of nginx.
+  await page.route(
+    (url) => url.href.length > 8192,
+    (route) => route.fulfill({ status: 414 }),
+  );
+  await findField(page).fill(stackTrace);
+  await expectStatus(page, '2 found');
+  await dropFile(page, 'stack.json', request(withStackTrace().filter((_, index) => index !== 1)));
+  await page.getByText('from the file stack.json').waitFor();
+  await findField(page).fill(stackTrace);
+  await expectStatus(page, '1 found');
+});
+
+test('the labels of a zoomed axis differ', async () => {
+  const spans = awkwardTrace(new Random(SEED), randomBytes(16).toString('hex'));
+  await send(server, spans);
+  const page = await browser.page(`trace/${spans[0]?.trace}?zoom=12ms..12.01ms`);
+  const axis = page.getByRole('columnheader', { name: 'Time', exact: true });
+  await axis
+    .getByText(/^12\.00[1-9] ms$/)
+    .first()
+    .waitFor();
+  const labels = await axis.locator('span').allTextContents();
+  assert.deepEqual(labels, [...new Set(labels)]);
+});
+
 test('without a response, Find claims nothing and the details of another span disappear', async () => {
   const spans = awkwardTrace(new Random(SEED), randomBytes(16).toString('hex'));
   await send(server, spans);
@@ -146,6 +204,11 @@ test('a file of 20,000 spans has all its events, and filters apply to every tab'
   await page.getByRole('button', { name: 'Collapse all' }).click();
   await rowCount(1);
 
+  await openTab(page, 'Flame graph');
+  await findField(page).fill(id(4500));
+  await expectFlameMarks(page, { failed: 6, other: 1 });
+  await findField(page).fill('');
+
   await openTab(page, 'Events');
   await page.getByText('6 events', { exact: true }).waitFor();
   await findField(page).fill('UniqueViolation');
@@ -159,4 +222,18 @@ test('a file of 20,000 spans has all its events, and filters apply to every tab'
   await page.getByRole('button', { name: 'failed', exact: true }).click();
   await page.getByRole('row', { name: /^shop insert 6 6 / }).waitFor();
   assert.equal(await page.locator('tr[data-operation]').count(), 1);
+});
+
+test('a subtree restricts the operations', async () => {
+  const spans = awkwardTrace(new Random(SEED), randomBytes(16).toString('hex')).map((span, index, all) => ({
+    ...span,
+    name: `step ${index}`,
+    ...(index === 2 && { parent: all[1]?.id ?? '' }),
+  }));
+  await send(server, spans);
+  const page = await browser.page(`trace/${spans[0]?.trace}?span=${spans[1]?.id}`);
+  await details(page).getByRole('button', { name: 'Only this subtree' }).click();
+  await openTab(page, 'Operations');
+  await page.locator('tr[data-operation]', { hasText: 'step 2' }).waitFor();
+  assert.equal(await page.locator('tr[data-operation]').count(), 2);
 });
