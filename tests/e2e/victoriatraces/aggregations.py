@@ -29,8 +29,10 @@ EXACT_FUNCTIONS: dict[str, Callable[[Scope], str]] = {
 # Further pipes can read their results, but not add them up.
 REPEATABLE_FUNCTIONS: dict[str, Callable[[Scope], str]] = {
     "avg": lambda s: f"avg({_numbers(s)})",
-    "min": lambda s: f"min({s.rng.choice([s.number(), s.number(), s.field()])})",
-    "max": lambda s: f"max({s.rng.choice([s.number(), s.number(), s.field()])})",
+    "min": lambda s: f"min({s.number()})",
+    "max": lambda s: f"max({s.number()})",
+    "text min": lambda s: f"min({s.field()})",
+    "text max": lambda s: f"max({s.field()})",
     "median": lambda s: f"median({s.number()})",
     "quantile": lambda s: f"quantile({s.pick('0', '0.25', '0.9', '0.99', '1')}, {s.number()})",
     "histogram": lambda s: f"histogram({s.number()})",
@@ -40,6 +42,18 @@ REPEATABLE_FUNCTIONS: dict[str, Callable[[Scope], str]] = {
 }
 FORMS_WITH_KEY = ["row_min", "row_max", "field_min", "field_max", "sorted json_values"]
 FORMS = [*EXACT_FUNCTIONS, *REPEATABLE_FUNCTIONS, "count", "switch", "stddev", "values", "json_values", "any", "row_any"]
+# A series has no value for their results.
+TEXT_FORMS = {
+    "text min",
+    "text max",
+    "uniq_values",
+    "values",
+    "json_values",
+    "sorted json_values",
+    "any",
+    "field_min",
+    "field_max",
+}
 
 
 def _function(s: Scope, form: str, constants: Sequence[Field], results: list[Field]) -> str:
@@ -87,13 +101,13 @@ def _bucket(s: Scope, field: Field) -> str:
     return s.maybe(s.pick(":2", ":100", ":0.5", ":10 offset 3")) if field.is_number else ""
 
 
-def stats(s: Scope, *, by_time: bool = True) -> Pipe:
+def stats(s: Scope, *, by_time: bool = True, for_series: bool = False) -> Pipe:
     groups = [s.preferring("_time", "ip") if s.rng.random() < 0.2 else s.field() for _ in range(s.rng.choice([0, 1, 1, 1, 2]))]
     buckets = {field: _bucket(s, field) for field in groups if by_time or field.name != "_time"}
     constants = [field for field, bucket in buckets.items() if not bucket]
-    # These functions choose a row by one field, so it must have no ties.
-    has_simple_key = s.key == SPAN_KEY
-    forms = s.rng.sample(FORMS + (FORMS_WITH_KEY if has_simple_key else []), s.rng.randint(1, 3))
+    # The functions that choose a row by one field need a field without ties.
+    possible_forms = FORMS + (FORMS_WITH_KEY if s.key == SPAN_KEY else [])
+    forms = s.rng.sample([form for form in possible_forms if not (for_series and form in TEXT_FORMS)], s.rng.randint(1, 3))
     results: list[Field] = []
     calls = [_function(s, form, constants, results) for form in forms]
     by = f"{s.maybe('by ', 0.8)}({listed([f'{field}{bucket}' for field, bucket in buckets.items()])}) " if buckets else ""

@@ -14,7 +14,7 @@ from servers import Server
 
 Row = dict[str, Any]
 HIDDEN = "(not compared)"
-FIELDS_OF_EVERY_SPAN = {"_time", "span_id", "trace_id", "name", "kind", "status_code", "duration"}
+FIELDS_OF_EVERY_SPAN = {"_time", "span_id", "trace_id", "name", "status_code", "duration"}
 
 
 @dataclass(frozen=True)
@@ -50,8 +50,6 @@ def _row(row: Row) -> Row:
 
 def _value(name: str, value: str) -> Any:
     """Results named `json…` are JSON with keys in any order. Those named `unordered…` are also arrays in any order."""
-    if name == "_stream_id":
-        return HIDDEN
     if not value or not name.startswith(("json", "unordered")):
         return value
     parsed = json.loads(value, object_hook=_row)
@@ -72,8 +70,7 @@ def _series(body: str, _request: Request) -> list[Row]:
     rows = []
     for series in data["result"]:
         points = series["values"] if data["resultType"] == "matrix" else [series["value"]]
-        name = series["metric"]["__name__"]
-        rows += [_row(series["metric"]) | {"(time)": time, "(value)": _value(name, value)} for time, value in points]
+        rows += [_row(series["metric"]) | {"(time)": time, "(value)": value or "NaN"} for time, value in points]
     return rows
 
 
@@ -93,7 +90,7 @@ def _facets(body: str, request: Request) -> list[Row]:
         # Of values with the same count, any may be kept.
         cutoff = values[-1]["hits"] if len(values) == limit else 0
         for item in values:
-            value = _value(name, item["field_value"]) if item["hits"] > cutoff else HIDDEN
+            value = item["field_value"] if item["hits"] > cutoff else HIDDEN
             rows.append({"field_name": name, "field_value": value, "hits": item["hits"]})
     return rows
 
@@ -101,7 +98,7 @@ def _facets(body: str, request: Request) -> list[Row]:
 def _values(body: str, request: Request) -> list[Row]:
     values = json.loads(body)["values"]
     # A list that exceeds its limit is any subset, with zero hits.
-    if request.endpoint == "stream_ids" or not any(item["hits"] for item in values):
+    if not any(item["hits"] for item in values):
         return [item | {"value": HIDDEN} for item in values]
     return values
 

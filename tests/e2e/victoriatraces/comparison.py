@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from answers import Answer, Row, ask
-from known_differences import matching_row
+from known_differences import may_be_known
 from request import Request
 from servers import Server
 
@@ -99,7 +99,7 @@ def compare(request: Request, expected: Answer, actual: Answer) -> Difference | 
 def shrink(difference: Difference, reference: Server, candidate: Server) -> Difference:
     """Drops the parts with a known difference first, so that they cannot hide another one."""
     while True:
-        for request in sorted(difference.request.simplifications(), key=lambda request: matching_row(request) is not None):
+        for request in sorted(difference.request.simplifications(), key=may_be_known):
             simpler = compare(request, ask(reference, request), ask(candidate, request))
             if simpler and simpler.resembles(difference):
                 difference = simpler

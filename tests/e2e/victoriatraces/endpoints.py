@@ -41,7 +41,7 @@ def _query(s: Scope) -> Parts:
     if s.rng.random() < 0.1:
         # `limit` returns the newest rows if the pipes keep `_time`.
         pipes = [*_leading_pipes(s), row_pipe(s, "fields")]
-        return Parts(pipes, optional=[("limit", s.pick("1", "7", "500")), *_some(s, offset="3")])
+        return Parts(pipes, required=[("limit", s.pick("1", "7", "500")), *_some(s, offset="3")])
     return Parts(pipeline(s))
 
 
@@ -74,9 +74,10 @@ def _facets(s: Scope) -> Parts:
 
 
 def _stats_pipes(s: Scope, *, is_range: bool) -> list[Pipe]:
-    pipes = [*_leading_pipes(s), stats(s, by_time=not is_range)]
+    pipes = [*_leading_pipes(s), stats(s, by_time=not is_range, for_series=True)]
     if not s.is_closed and s.rng.random() < 0.4:
-        pipes.append(row_pipe(s, s.pick("filter", "math", "format", "copy", "rename", "fields")))
+        # `fields` would drop the time of the steps.
+        pipes.append(row_pipe(s, s.pick("filter", "math", "format", "rename", "filter" if is_range else "fields")))
     if not s.is_closed and not is_range and s.rng.random() < 0.2:
         pipes.append(combining_pipe(s, WITH_KEY, needs_key=True))
     return pipes
@@ -102,6 +103,15 @@ def _streams(s: Scope) -> Parts:
     return Parts(_leading_pipes(s), optional=_some(s, limit=s.pick("2", "1000"), ignore_pipes="1"))
 
 
+def _query_time_range(s: Scope) -> Parts:
+    """VictoriaTraces ignores `time` here, so the filters are absolute."""
+    start, end = rfc3339(START + s.rng.randrange(HOUR)), rfc3339(END)
+    text = s.pick(f"_time:[{start}, {end})", f"_time:>{start}", f"_time:<={end} offset 1h", f"_time:{start[:13]}Z", "kind:=2")
+    return Parts(
+        optional=[parameter for parameter in _time_range(s) if s.rng.random() < 0.5], conditions=[Condition("_time", text)]
+    )
+
+
 # The path, the generator and its weight.
 ENDPOINTS: list[tuple[str, Callable[[Scope], Parts], int]] = [
     ("query", _query, 60),
@@ -116,7 +126,7 @@ ENDPOINTS: list[tuple[str, Callable[[Scope], Parts], int]] = [
     ("stream_field_values", _stream_field_values, 2),
     ("streams", _streams, 1),
     ("stream_ids", _streams, 1),
-    ("query_time_range", lambda s: Parts(), 2),
+    ("query_time_range", _query_time_range, 2),
 ]
 
 

@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 from fields import Field, Scope, listed, quote
 from request import Condition
-from spans import END, MIDNIGHT, NAMES, START, rfc3339
+from spans import END, NAMES, START, rfc3339
 
 PATTERNS = [
     "user=<W> ip=<IP4>",
@@ -83,9 +83,13 @@ def _field_comparison(s: Scope) -> str:
 
 
 def _several_fields(s: Scope) -> str:
-    field = s.preferring("message", "http.method", "event:event_name:0", "event:event_attr:exception.type:0")
-    prefix = field.name[: s.rng.randint(4, max(4, len(field.name)))]
-    names = s.pick("*", quote(prefix) + "*", quote(prefix + "*"))
+    if s.rng.random() < 0.3:
+        # These words are in none of the fields that only VictoriaTraces searches, such as `_time`.
+        names, field = "*", Field("*", ("POST", "KeyError", "retry", "staging", "card declined"))
+    else:
+        field = _untyped(s, s.preferring("message", "http.method", "event:event_name:0", "event:event_attr:exception.type:0"))
+        prefix = field.name[: s.rng.randint(4, max(4, len(field.name)))]
+        names = s.pick(quote(prefix) + "*", quote(prefix + "*"))
     return f"{names}:{TEXT_FILTERS[s.pick('word', 'prefix', 'exact', 'in', 'i', 'seq', 'contains_any')](s, field)}"
 
 
@@ -114,14 +118,12 @@ def _time(s: Scope) -> str:
 
 
 def _day_range(s: Scope) -> str:
-    bounds = _brackets(s, s.pick("00:00", "00:30", "01:00", "22:30"), s.pick("01:30", "23:00", "23:59", "24:00"))
+    bounds = _brackets(s, *sorted(s.rng.sample(["00:00", "00:30", "01:30", "22:30", "23:00", "23:59"], 2)))
     return f"_time:day_range{bounds}{s.maybe(' offset ' + s.pick('2h', '-1h', '0h'))}"
 
 
 def _week_range(s: Scope) -> str:
-    # The first of January 1970 was a Thursday.
-    day = MIDNIGHT // 86400 + 4
-    bounds = _brackets(s, DAYS[(day - s.rng.randint(0, 2)) % 7], DAYS[(day + s.rng.randint(-1, 1)) % 7])
+    bounds = _brackets(s, *sorted(s.rng.sample(DAYS, 2), key=DAYS.index))
     return f"_time:week_range{bounds}{s.maybe(' offset ' + s.pick('1h', '-1h'))}"
 
 

@@ -39,12 +39,13 @@ def _partitioned(s: Scope) -> str:
 
 
 def _window(s: Scope) -> str:
-    """These functions follow `_time`."""
+    """These functions follow `_time`, in VictoriaTraces only if a later pipe reads it."""
     field, number = s.field(), s.number()
     calls = ["count()", f"count({field})", f"sum({number})", f"min({number})", f"max({number})"]
     calls += [f"{end}({field}){s.maybe(' offset 1')}" for end in ("first", "last")]
     by = s.maybe(f" by ({s.field()})", 0.5)
-    return f"{s.pick('running_stats', 'total_stats')}{by} {listed([f'{c} as {s.add()}' for c in s.rng.sample(calls, 2)])}"
+    results = listed([f"{call} as {s.add()}" for call in s.rng.sample(calls, 2)])
+    return f"{s.pick('running_stats', 'total_stats')}{by} {results} | sort by (_time)"
 
 
 def _uniq(s: Scope) -> str:
@@ -125,7 +126,7 @@ def _facets(s: Scope) -> str:
 def _field_names(s: Scope) -> str:
     """VictoriaTraces counts whole blocks, which is exact only for a field that every span has."""
     s.replace_rows([Field("name", ("duration",)), COUNT], None)
-    return s.pick("field_names filter duration", "field_names | filter name:in(span_id, kind, status_code)")
+    return s.pick("field_names filter duration", "field_names | filter name:in(span_id, trace_id, status_code)")
 
 
 def _storage_statistics(s: Scope) -> str:
@@ -157,7 +158,7 @@ WITH_KEY: Forms = {
     "first": (_first_or_last, Order.DEFINES),
     "partition": (_partitioned, Order.LOSES),
 }
-WITH_SPAN_KEY: Forms = {"running_stats": (_window, Order.LOSES)}
+WITH_SPAN_KEY: Forms = {"running_stats": (_window, Order.DEFINES)}
 AT_START: Forms = {
     "field_names": (_field_names, Order.LOSES),
     "storage statistics": (_storage_statistics, Order.LOSES),

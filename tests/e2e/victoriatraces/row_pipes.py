@@ -5,7 +5,19 @@ from collections.abc import Callable
 from fields import Field, Scope, listed, quote
 from filters import maybe_if, simple_condition
 
-FORMAT_OPTIONS = ["", "", "", "q:", "uc:", "lc:", "urlencode:", "urldecode:", "hexencode:", "hexdecode:", "base64encode:"]
+FORMAT_OPTIONS = [
+    "plain:",
+    "plain:",
+    "plain:",
+    "q:",
+    "uc:",
+    "lc:",
+    "urlencode:",
+    "urldecode:",
+    "hexencode:",
+    "hexdecode:",
+    "base64encode:",
+]
 FORMAT_OPTIONS += ["base64decode:", "hexnumencode:", "hexnumdecode:", "duration:", "duration_seconds:", "time:", "ipv4:"]
 
 
@@ -19,7 +31,7 @@ def _expression(s: Scope, depth: int) -> str:
             str(s.number()), str(s.number()), str(s.preferring("size", "ip", "mixed")), s.pick("2", "0.5", "1KiB", "1ms")
         )
     left, right = _expression(s, depth - 1), _expression(s, s.rng.randrange(depth))
-    operation = f"{left} {s.pick('+', '-', '*', '/', '%', 'default')} {right}"
+    operation = f"{left} {s.pick('+', '-', '*', '/', '%', 'default')} ({right})"
     # Bit operations are defined for integers that are not negative.
     bits = f"(flags default 0) {s.pick('&', 'or', 'xor')} {s.pick('1', '6', '256')}"
     call = s.pick(f"{s.pick('abs', 'ceil', 'floor', 'round')}({left})", f"{s.pick('min', 'max')}({left}, {right})")
@@ -37,8 +49,13 @@ def _inexact_math(s: Scope) -> str:
     return f"math {expression} as {s.last_result()}"
 
 
+def _placeholder(s: Scope, field: Field) -> str:
+    option = s.rng.choice(FORMAT_OPTIONS)
+    return f"<{option if ':' in field.name else option.removeprefix('plain:')}{field.name}>"
+
+
 def _format(s: Scope) -> str:
-    pattern = s.pick(" ", "/", "&lt;").join(f"<{s.rng.choice(FORMAT_OPTIONS)}{field.name}>" for field in s.some_fields(2))
+    pattern = s.pick(" ", "/", "&lt;").join(_placeholder(s, field) for field in s.some_fields(2))
     condition = maybe_if(s)
     target = s.changeable("note") if s.rng.random() < 0.3 else s.add()
     return f"format{condition} {quote(pattern)} as {target}{_overwriting(s)}"
@@ -111,12 +128,16 @@ def projection(s: Scope) -> str:
     return f"{s.pick('fields', 'keep')} {listed(s.fields)}"
 
 
-def _pack(s: Scope) -> str:
-    fields = listed(s.some_fields())
-    # The order of the packed fields is defined only by a preceding `fields`.
+def _pack_json(s: Scope) -> str:
+    return f"pack_json{s.maybe(f' fields ({listed(s.some_fields())})', 0.7)} as {s.last_result('json')}"
+
+
+def _pack_logfmt(s: Scope) -> str:
+    """The order of several packed fields is not defined, nor whether an absent field is packed without a preceding `fields`."""
     if s.rng.random() < 0.5:
-        return f"pack_json{s.maybe(f' fields ({fields})', 0.7)} as {s.last_result('json')}"
-    return f"{projection(s)} | {s.pick('pack_json', 'pack_logfmt')} as {s.add()}"
+        return f"{projection(s)} | pack_logfmt fields ({s.field()}) as {s.add()}"
+    fields = s.maybe(f" fields ({listed(s.some_fields())})", 0.7)
+    return f"pack_logfmt{fields} as packed | unpack_logfmt from packed result_prefix {s.new_name('p')}_ | delete packed"
 
 
 def _filter(s: Scope) -> str:
@@ -142,9 +163,8 @@ ROW_PIPES: dict[str, Callable[[Scope], str]] = {
     "json_array_len": lambda s: f"json_array_len({s.preferring('tags')}) as {s.add(is_number=True)}",
     "len": lambda s: f"len({s.field()}) as {s.add(is_number=True)}",
     "math": _math,
-    "pack": _pack,
-    # Without `fields`, it depends on the block whether an absent field is packed.
-    "pack_logfmt": lambda s: f"{projection(s)} | pack_logfmt fields ({s.field()}) as {s.add()}",
+    "pack_json": _pack_json,
+    "pack_logfmt": _pack_logfmt,
     "rename": _rename,
     "replace": _replace,
     "replace_regexp": _replace_regexp,

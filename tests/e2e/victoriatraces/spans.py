@@ -29,7 +29,7 @@ MESSAGES = [
     'say "hello", <b>world</b> & a\\b',
     "\x1b[31mred\x1b[0m alert\nsecond line",
     "Ошибка соединения 42",
-    "dead beef feed 0x1f",
+    "flag 0x1f in frame 00c0ffee",
     "a,b,,c",
 ]
 SYSLOG_LINES = [

@@ -10,7 +10,7 @@ from answers import Answer, ask
 from comparison import ERROR, Difference, compare, shrink
 from endpoints import generate_request
 from fields import span_fields
-from known_differences import AVOIDED, PATTERNS, first_cells_of_the_table, matching_row
+from known_differences import KNOWN_DIFFERENCES, NOT_COMPARED, first_cells_of_the_table, matching_row
 from report import describe
 from request import Request
 from servers import Server, run_victoriatraces, run_vt
@@ -57,10 +57,10 @@ def find_differences(cases: list[Case], reference: Server, candidate: Server) ->
 def excuse(difference: Difference) -> str | None:
     if difference.kind == ERROR and difference.actual.startswith("4") and "VictoriaTraces" in difference.actual:
         return "an error that names VictoriaTraces"
-    return matching_row(difference.request)
+    return matching_row(difference.request, difference.expected, difference.actual)
 
 
-@pytest.mark.parametrize("row", [*PATTERNS, *AVOIDED])
+@pytest.mark.parametrize("row", [*(known.row for known in KNOWN_DIFFERENCES), *NOT_COMPARED])
 def test_the_guide_lists_each_allowed_difference(row: str) -> None:
     assert any(row in cell for cell in first_cells_of_the_table())
 
