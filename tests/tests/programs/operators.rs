@@ -196,7 +196,7 @@ fn every_binary_embeds_its_allocator_settings() {
             .flag("--version")
             .env("MALLOC_CONF", "stats_print:true")
             .run();
-        let settings = "Global variable malloc_conf: \"percpu_arena:percpu,narenas:1024,dirty_decay_ms:10000,muzzy_decay_ms:60000\"";
+        let settings = "Global variable malloc_conf: \"percpu_arena:percpu,dirty_decay_ms:10000,muzzy_decay_ms:60000\"";
         assert!(
             finished.status.success() && finished.stderr.contains(settings),
             "{finished:?}"
