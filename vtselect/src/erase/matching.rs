@@ -200,6 +200,9 @@ fn parse_erasure_filter(text: &str, context: &ParseContext) -> Result<LogsqlFilt
         );
     }
     query.adapt_to_spans().map_err(|error| error.to_string())?;
+    query
+        .reject_status_presence_tests()
+        .map_err(|error| error.to_string())?;
     Ok(query.filter)
 }
 
@@ -246,5 +249,21 @@ fn to_api_error(error: ExecError) -> ErasureApiError {
         ExecError::Cancelled => QueryError::Cancelled.into(),
         ExecError::OverBudget { .. } => ErasureApiError::new(StatusCode::UNPROCESSABLE_ENTITY, error.to_string()),
         ExecError::Unsupported(_) | ExecError::Invalid(_) => ErasureApiError::bad_request(error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn filters_that_match_more_than_they_seem_to_are_rejected() {
+        let parse = |text| parse_erasure_filter(text, &ParseContext::at(0));
+        for text in ["status_code:*", "name:in(x, *)", "!timeout", "kind:!=http"] {
+            assert!(parse(text).is_err(), "{text}");
+        }
+        for text in ["status_code:!=unset", r#"name:in(x, "*")"#] {
+            assert!(parse(text).is_ok(), "{text}");
+        }
     }
 }

@@ -11,7 +11,7 @@ use common_plan::query::traces::SpanSetStage;
 use vtselect_logsql::ast::{FieldTest, LogsqlFilter, LogsqlQuery};
 use vtselect_logsql::fields::{LogsqlField, guess_attribute_field, is_span_field_prefix, suggest_field};
 use vtselect_logsql::plan::split_filter;
-use vtselect_logsql::rewrite::InvalidComparison;
+use vtselect_logsql::rewrite::{InvalidComparison, StatusPresenceTest};
 use vtselect_logsql::{LogsqlParseError, ParseContext, parse_user_query, quote_if_needed};
 
 /// The filter that selects the initial spans of a trace, and the stages that they must pass as a set.
@@ -30,6 +30,8 @@ pub(super) enum RuleSearchError {
     Logsql(#[from] LogsqlParseError),
     #[error("logsql: {0}")]
     Comparison(#[from] InvalidComparison),
+    #[error("logsql: {0}")]
+    StatusPresence(#[from] StatusPresenceTest),
     #[error("logsql: options are not supported in a rule: put all conditions in its filter")]
     Options,
     #[error(
@@ -68,6 +70,7 @@ fn parse_logsql(text: &str) -> Result<LogsqlQuery, RuleSearchError> {
     let context = ParseContext::at(UnixNanos::now().0.cast_signed());
     let mut query = parse_user_query(text, &context)?;
     query.adapt_to_spans()?;
+    query.reject_status_presence_tests()?;
     Ok(query)
 }
 
@@ -138,6 +141,8 @@ mod tests {
             ("trace_id:in(* | fields trace_id)", "without subqueries"),
             ("options(global_filter=(name:=x)) *", "options are not supported"),
             ("status_code:=2 OR tier:=gold", "span_attr:tier"),
+            (r#"status_code:"" name:=x"#, "status_code:=unset"),
+            ("!name:in(x, *)", "matches everything"),
             ("{ status = error }", "use traceql instead of logsql"),
         ] {
             let reason = compile_logsql(text).unwrap_err().to_string();

@@ -164,6 +164,17 @@ pub fn mistyped_queries_that_can_match_are_answered(target: &LogsqlTarget) {
     assert_eq!(rule.json()["data"]["result"][0]["value"][1], "0", "{}", rule.body);
     assert_eq!(target.get("query", &[("query", "tags.path:x")]).status, 400);
     assert_eq!(target.get("traces", &[("query", "!service:=x")]).status, 400);
+    // A proxy may restrict access with an extra filter.
+    for filter in ["!service:=x", "kind:!=http", "status_code:<500", "name:in(idle, *)"] {
+        for route in ["query", "stats_query"] {
+            let reply = target.get(route, &[("query", "* | count() n"), ("extra_filters", filter)]);
+            assert!(
+                reply.body.contains("cannot parse extra filter"),
+                "{filter}: {}",
+                reply.body
+            );
+        }
+    }
 }
 
 pub fn a_missing_value_is_the_smallest(target: &LogsqlTarget) {

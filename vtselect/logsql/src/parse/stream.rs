@@ -82,6 +82,7 @@ fn label_matcher(c: &mut LogsqlCursor<'_>) -> Result<StreamTest> {
 
 /// Parses the values of `in (...)` into a regular expression. A list with `*` matches any value.
 fn value_list_as_regexp(c: &mut LogsqlCursor<'_>) -> Result<String> {
+    let mark = c.mark();
     let values = in_parens(c, |c| {
         if c.eat("*") {
             Ok(None)
@@ -90,6 +91,9 @@ fn value_list_as_regexp(c: &mut LogsqlCursor<'_>) -> Result<String> {
         }
     })?;
     if values.contains(&None) {
+        if values.len() > 1 {
+            typos::record_star_in_list(c, mark);
+        }
         return Ok(".*".to_owned());
     }
     let escaped: Vec<String> = values.iter().flatten().map(|value| regexp::escape(value)).collect();
@@ -107,6 +111,9 @@ pub(super) fn stream_id_filter(c: &mut LogsqlCursor<'_>) -> Result<super::Logsql
     let mark = c.mark();
     let list_error = match in_parens(c, |c| if c.eat("*") { Ok(None) } else { id(c).map(Some) }) {
         Ok(list) => {
+            if list.len() > 1 && list.iter().any(Option::is_none) {
+                typos::record_star_in_list(c, mark);
+            }
             let ids: Option<Vec<LogStreamId>> = list.into_iter().collect();
             return Ok(ids.map_or(super::LogsqlFilter::Any, |ids| to_filter(StreamIdFilter::List(ids))));
         }

@@ -213,6 +213,12 @@ pub(super) fn check_stream_label(c: &mut LogsqlCursor<'_>, start: CursorMark, op
     c.record_typo(start, TypoDiagnostic::from(reason).with_severity(severity));
 }
 
+/// Records a list at `mark` that has `*` beside other values, which then have no effect.
+pub(super) fn record_star_in_list(c: &mut LogsqlCursor<'_>, mark: CursorMark) {
+    let reason = "a list with * matches everything; remove the *, or write \"*\" for the character".to_owned();
+    c.record_typo(mark, TypoDiagnostic::from(reason).with_severity(TypoSeverity::CanMatch));
+}
+
 /// Returns the severity of `filter` on a field that no span has.
 pub(super) fn unknown_field_severity(filter: &LogsqlFilter) -> TypoSeverity {
     let empty_row = RowBlock::new(1);

@@ -8,10 +8,12 @@ mod bucket_offsets;
 mod missing;
 mod sort_fields;
 mod stats_query;
+mod status_presence;
 mod time_range;
 mod typed_values;
 
 pub use stats_query::{StatsColumns, StatsQueryError};
+pub use status_presence::StatusPresenceTest;
 pub use typed_values::InvalidComparison;
 
 use super::ast::pipes::AddedRows;

@@ -26,7 +26,8 @@ use vtselect_logsql::fields::suggest_field;
 use vtselect_logsql::quote::AlwaysQuoted;
 use vtselect_logsql::value::{parse_duration, parse_time};
 use vtselect_logsql::{
-    LogsqlParseError, ParseContext, TypoSeverity, corrected_query, parse_tolerantly, parse_user_filter, quote_if_needed,
+    LogsqlParseError, ParseContext, TypoSeverity, corrected_query, parse_query, parse_tolerantly, parse_user_filter,
+    quote_if_needed,
 };
 use vtselect_runner::http::{UrlParams, read_body};
 use vtselect_runner::query::{ParamError, QueryLanguage, QueryRequest, ResultKind};
@@ -516,9 +517,14 @@ fn extra_stream_filter(text: &str, context: &ParseContext) -> Result<LogsqlFilte
     parse_extra_filter(&format!("{{{}}}", labels.join(",")), context)
 }
 
+/// Rejects all typos, because a proxy may restrict access with the filter, and a negated typo matches every span.
 fn parse_extra_filter(text: &str, context: &ParseContext) -> Result<LogsqlFilter, LogsqlApiError> {
-    parse_user_filter(text, context)
-        .map_err(|error| LogsqlApiError::bad_request(format!("cannot parse extra filter: {error}")))
+    let invalid = |reason: String| LogsqlApiError::bad_request(format!("cannot parse extra filter: {reason}"));
+    let filter = parse_user_filter(text, context).map_err(|error| invalid(error.to_string()))?;
+    // The filter is adapted later with the whole query, which tolerates some invalid values.
+    let mut alone = parse_query(text, context).map_err(|error| invalid(error.to_string()))?;
+    alone.adapt_to_spans().map_err(|error| invalid(error.to_string()))?;
+    Ok(filter)
 }
 
 /// Parses a JSON object whose members are values or lists of values. Returns `None` if `text` does not start like one.

@@ -80,7 +80,12 @@ pub(super) fn maybe_prefix(
 pub(super) fn values(c: &mut LogsqlCursor<'_>, test: fn(FilterValues) -> FieldTest) -> Result<Option<FieldTest>> {
     let mark = c.mark();
     let list_error = match arguments(c) {
-        Ok(arguments) if arguments.contains(&FilterFunctionArgument::Star) => return Ok(None),
+        Ok(arguments) if arguments.contains(&FilterFunctionArgument::Star) => {
+            if arguments.len() > 1 {
+                crate::parse::typos::record_star_in_list(c, mark);
+            }
+            return Ok(None);
+        }
         Ok(_) => {
             c.reset(mark);
             return list(c).map(|list| Some(test(FilterValues::List(list))));
