@@ -71,6 +71,8 @@ pub(crate) enum ImportCommandError {
          --tenant. Exports that name no tenant count as 0:0"
     )]
     SeveralTenants(String),
+    #[error("the files are exports of tenant {0}. To keep their tenant, pass --tenant {0}, or name another one")]
+    ExportOfOtherTenant(String),
     #[error(
         "cannot find the source's tenant {name:?} in vt: {reason}. Name the tenant that receives its spans \
          with --tenant"
@@ -118,7 +120,13 @@ pub(crate) async fn run(
     let Destination { client, tenant, .. } = *destination;
     let max_record_bytes = arguments.max_record_size.as_usize();
     let input_files = file_list::list_files(&arguments.files, arguments.checkpoint.as_deref(), max_record_bytes)?;
-    if let Some(warning) = tenant_check::check(input_files.iter().map(|file| file.path.as_path()), tenant)? {
+    let default_tenant = if tenant.is_none() && !input_files.is_empty() {
+        crate::tenant::find_default(client, addrs).await
+    } else {
+        None
+    };
+    let paths = input_files.iter().map(|file| file.path.as_path());
+    if let Some(warning) = tenant_check::check(paths, tenant, default_tenant)? {
         session::print(&format!("warning: {warning}"));
     }
     let tenant = tenant.map_or_else(|| "default".to_owned(), |id| id.to_string());

@@ -10,14 +10,16 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::Path;
 
-/// Returns a warning if exports may end up in another tenant than the user expects.
+/// Returns a warning if `target` merges several tenants. Without a `target`, the spans go to `default`.
 ///
 /// # Errors
 /// Fails if the exports are from several tenants, unless `target` is none of them. A user who names one of them
-/// probably expects the other files to be skipped.
+/// probably expects the other files to be skipped. Also fails if they would change their tenant without a `target`,
+/// except from 0:0, which also stands for the default tenant of whoever exported them.
 pub(super) fn check<'a>(
     paths: impl Iterator<Item = &'a Path>,
     target: Option<TenantId>,
+    default: Option<TenantId>,
 ) -> Result<Option<String>, ImportCommandError> {
     let exported_tenant = |path: &Path| tenant_in_metadata(path).or_else(|| tenant_in_name(path));
     let tenants: BTreeSet<TenantId> = paths.filter_map(exported_tenant).collect();
@@ -27,10 +29,13 @@ pub(super) fn check<'a>(
             "--tenant merges the exports of the tenants {names} into {target}"
         ))),
         (2.., _) => Err(ImportCommandError::SeveralTenants(names)),
-        (1, None) if !tenants.contains(&TenantId::default()) => Ok(Some(format!(
-            "exports of tenant {names} are imported into your default tenant. To keep their tenant, pass \
-             --tenant {names}"
-        ))),
+        (1, None)
+            if tenants
+                .iter()
+                .any(|&id| id != TenantId::default() && Some(id) != default) =>
+        {
+            Err(ImportCommandError::ExportOfOtherTenant(names))
+        }
         _ => Ok(None),
     }
 }
@@ -74,17 +79,21 @@ mod tests {
         check(
             names.iter().map(Path::new),
             account.map(|account| TenantId::new(account, 0)),
+            None,
         )
     }
 
     #[test]
     fn exports_of_one_tenant_are_accepted() {
         let files = [FIVE, "old-spans-5-0-2026-12-21.jsonl.gz", "spans-1-2-3.json"];
-        assert!(warning(&files, None).unwrap().unwrap().contains("--tenant 5:0"));
+        assert!(warning(&files, None).unwrap_err().to_string().contains("--tenant 5:0"));
+        let into_default = |account| check(files.iter().map(Path::new), None, Some(TenantId::new(account, 0)));
+        assert_eq!(into_default(5).unwrap(), None);
+        assert!(into_default(9).is_err());
         assert_eq!(warning(&files, Some(9)).unwrap(), None);
         let default = ["spans-2026-12-20.parquet", "spans-0-0-2026-12-21.jsonl"];
         assert_eq!(warning(&default, None).unwrap(), None);
-        assert!(warning(&["spans-2000-10-2026-12-20.jsonl"], None).unwrap().is_some());
+        assert!(warning(&["spans-2000-10-2026-12-20.jsonl"], None).is_err());
     }
 
     #[test]

@@ -71,14 +71,14 @@ fn a_renamed_export_is_not_mixed_with_that_of_another_tenant() {
     let target = ServerOptions::default().start();
     assert_fails_with(&run_import(&target, &[out]), "several tenants: 5:0, 7:0");
     assert_fails_with(&run_import(&target, &[out, "--tenant", "5:0"]), "several tenants");
-    let alone = run_import(&target, &[renamed.to_str().unwrap()]);
-    assert_counts(&alone, [2, 0, 0]);
-    assert!(alone.stderr.contains("pass --tenant 5:0"), "{alone:?}");
+    let alone = renamed.to_str().unwrap();
+    assert_fails_with(&run_import(&target, &[alone]), "pass --tenant 5:0");
+    assert_counts(&run_import(&target, &[alone, "--tenant", "5:0"]), [2, 0, 0]);
     let count_in = |tenant: &str| {
         let client = target.with_headers(&[("AccountID", tenant)]);
         client.get_json("/select/logsql/query?query=*%7Cstats+count()+n")["n"].clone()
     };
-    assert_eq!(["0", "5", "7"].map(count_in), ["2", "0", "0"]);
+    assert_eq!(["0", "5", "7"].map(count_in), ["0", "2", "0"]);
 }
 
 /// Starts a node whose only partition is downsampled, and therefore read-only.

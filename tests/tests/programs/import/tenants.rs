@@ -7,11 +7,14 @@ use super::{
 use crate::{path_flag, sha256};
 use axum::Router;
 use axum::extract::Query;
+use axum::http::{HeaderMap, StatusCode};
 use axum::routing::get;
 use common_model::span::Span;
 use common_model::value::Attribute;
 use serde_json::{Value, json};
 use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use tests::process::{ProcessOutput, Server, ServerOptions};
 use tests::vtctl::vtctl;
 use tokio::runtime::Runtime;
@@ -35,6 +38,15 @@ fn start_source() -> (Server, [Vec<Span>; 2]) {
 fn import(target: &Server, url: &str, arguments: &[&str]) -> ProcessOutput {
     let common = ["--victoriatraces", url, "--start", "now-3d"];
     run_import(target, &[&common, arguments].concat())
+}
+
+/// Serves the routes until the runtime is dropped, and returns their URL.
+fn serve(routes: Router) -> (Runtime, String) {
+    let runtime = Runtime::new().unwrap();
+    let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    runtime.spawn(axum::serve(listener, routes).into_future());
+    (runtime, url)
 }
 
 /// Returns the tenant and the two counts of each compared day.
@@ -137,11 +149,7 @@ fn a_proxy_that_fixes_the_tenant_is_detected_and_a_shortfall_fails() {
         };
         std::future::ready(row.to_string())
     };
-    let runtime = Runtime::new().unwrap();
-    let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    let routes = Router::new().route("/select/logsql/query", get(respond));
-    runtime.spawn(axum::serve(listener, routes).into_future());
+    let (_runtime, url) = serve(Router::new().route("/select/logsql/query", get(respond)));
 
     let target = ServerOptions::default().start();
     let other = import(&target, &url, &["--tenant", "9:0"]);
@@ -153,4 +161,70 @@ fn a_proxy_that_fixes_the_tenant_is_detected_and_a_shortfall_fails() {
     assert_fails_with(&output, "so only 3:0 is imported");
     assert_fails_with(&output, "fewer spans than the source");
     assert_eq!(compared(&output), json!([["3:0", 2, 1]]));
+}
+
+#[test]
+fn an_import_of_several_tenants_resumes_at_the_unfinished_one() {
+    let start = history_start().0.to_string();
+    let refused_account = Arc::new(AtomicU32::new(5));
+    let refused = refused_account.clone();
+    // Each tenant has one span, which is named after its account.
+    let respond = move |headers: HeaderMap, Query(params): Query<HashMap<String, String>>| {
+        let account: u32 = headers["AccountID"].to_str().unwrap().parse().unwrap();
+        std::future::ready(if params["query"].contains("| stats") {
+            (
+                StatusCode::OK,
+                json!({"start_time_unix_nano": start, "spans": "1"}).to_string(),
+            )
+        } else if account == refused.load(Ordering::SeqCst) {
+            (StatusCode::UNAUTHORIZED, "token expired".to_owned())
+        } else {
+            let row = json!({
+                "trace_id": "1", "span_id": "1", "name": account.to_string(),
+                "start_time_unix_nano": start, "end_time_unix_nano": start,
+            });
+            (StatusCode::OK, row.to_string())
+        })
+    };
+    let tenants = Value::from_iter([3, 5, 7].map(|account| json!({"account_id": account, "project_id": 0})));
+    let routes = Router::new()
+        .route(
+            "/select/tenant_ids",
+            get(move || std::future::ready(tenants.to_string())),
+        )
+        .route("/select/logsql/query", get(respond));
+    let (_runtime, url) = serve(routes);
+
+    let target = ServerOptions::default().start();
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("checkpoint");
+    let [first, next] = [0, 1].map(|days| (history_start().day() + days).to_string());
+    let arguments = [
+        "--victoriatraces",
+        &url,
+        "--start",
+        &first,
+        "--end",
+        &next,
+        "--checkpoint",
+        path.to_str().unwrap(),
+    ];
+    let names = |account: &str| {
+        let spans = stored_in_account(&target, account);
+        spans
+            .iter()
+            .map(|span| span.name.to_string())
+            .collect::<Vec<_>>()
+            .join(",")
+    };
+    assert_fails_with(&run_import(&target, &arguments), "again to resume");
+    assert_eq!(["0", "3", "5", "7"].map(names), ["", "3", "", ""]);
+
+    // Searching the finished tenant again would fail.
+    refused_account.store(3, Ordering::SeqCst);
+    let resumed = run_import(&target, &arguments);
+    assert_counts(&resumed, [3, 0, 0]);
+    assert_eq!(compared(&resumed), json!([["3:0", 1, 1], ["5:0", 1, 1], ["7:0", 1, 1]]));
+    assert_eq!(["0", "3", "5", "7"].map(names), ["", "3", "5", "7"]);
+    assert!(!path.exists());
 }
