@@ -144,28 +144,27 @@ impl ParsedValue {
     }
 }
 
-/// Compares strings so that runs of decimal digits compare as numbers. Equal numbers are ordered by length, so `a1`
-/// precedes `a01`.
+/// Compares strings so that runs of decimal digits compare as numbers, and precede all other characters. Equal numbers
+/// are ordered by length, so `a1` precedes `a01`.
 pub fn compare_natural(a: &str, b: &str) -> Ordering {
     let mut left = a.as_bytes();
     let mut right = b.as_bytes();
-    let mut by_zeros = Ordering::Equal;
     loop {
         let (Some(x), Some(y)) = (left.first(), right.first()) else {
-            return left.len().cmp(&right.len()).then(by_zeros);
+            return left.len().cmp(&right.len());
         };
         if x.is_ascii_digit() && y.is_ascii_digit() {
             let (x, x_tail) = split_digits(left);
             let (y, y_tail) = split_digits(right);
-            match compare_digits(x, y) {
-                Ordering::Equal => by_zeros = by_zeros.then(x.len().cmp(&y.len())),
-                unequal => return unequal,
+            let order = compare_digits(x, y).then(x.len().cmp(&y.len()));
+            if order.is_ne() {
+                return order;
             }
             (left, right) = (x_tail, y_tail);
         } else if x == y {
             (left, right) = (left.get(1..).unwrap_or(&[]), right.get(1..).unwrap_or(&[]));
         } else {
-            return x.cmp(y);
+            return y.is_ascii_digit().cmp(&x.is_ascii_digit()).then(x.cmp(y));
         }
     }
 }
@@ -202,6 +201,10 @@ mod tests {
             ("2024-01-01T00:00:00+01:00", "2024-01-01T00:00:00Z"),
             ("a2", "a10"),
             ("a1", "a01"),
+            ("a1z", "a01b"),
+            ("pod7", "pod-1"),
+            ("/v2", "/v/items"),
+            ("GET 9", "GET /"),
             ("v1.9.3", "v1.10.0"),
             ("", "-1"),
             ("", "a"),
