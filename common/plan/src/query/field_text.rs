@@ -54,10 +54,10 @@ pub fn displays_zero_values(column: &Column) -> bool {
     }
 }
 
-/// Formats a double in the shortest decimal form, with an exponent if JavaScript would use one.
+/// Formats a double in the shortest decimal form, without an exponent.
 pub fn double_text(number: f64) -> String {
     let mut text = String::new();
-    common_model::value::write_js_double(number, &mut text);
+    common_model::value::write_double(number, &mut text);
     text
 }
 
@@ -75,8 +75,8 @@ mod tests {
             (&attr, AttrValue::from("x"), "x"),
             (&attr, AttrValue::Int(0), "0"),
             (&attr, AttrValue::Double(72.5), "72.5"),
-            (&attr, AttrValue::Double(1e21), "1e+21"),
-            (&attr, AttrValue::Double(1.5e-7), "1.5e-7"),
+            (&attr, AttrValue::Double(1e21), "1000000000000000000000"),
+            (&attr, AttrValue::Double(1.5e-7), "0.00000015"),
             (&attr, AttrValue::Double(3.0), "3"),
             (&attr, AttrValue::Bool(false), "false"),
             (

@@ -4,7 +4,7 @@
 use common_model::ids::{SpanId, TraceId};
 use common_model::invariant::DebugUnwrap;
 use common_model::span::{Resource, SERVICE_NAME, Span, SpanEvent, SpanLink};
-use common_model::value::{AttrValue, Attribute, find_path, write_js_double};
+use common_model::value::{AttrValue, Attribute, find_path, write_double};
 use common_plan::query::{AttrLevel, EMPTY_TEXT, attribute_text, has_text};
 use hashbrown::HashMap;
 use std::fmt::Write as _;
@@ -255,7 +255,7 @@ fn write_value(value: &AttrValue, out: &mut String) {
         AttrValue::Int(number) => drop(write!(out, "\"{number}\"")),
         AttrValue::Double(number) => {
             out.push('"');
-            write_js_double(*number, out);
+            write_double(*number, out);
             out.push('"');
         }
         value => json::write_string(out, &attribute_text(value)),

@@ -173,7 +173,7 @@ impl<'k> GroupKeyValue<'k> {
     fn write_number(self, out: &mut String) {
         match self {
             Self::Int(int) => drop(write!(out, "{int}")),
-            Self::Double(double) => common_model::value::write_js_double(double, out),
+            Self::Double(double) => common_model::value::write_double(double, out),
             Self::TraceId(id) => drop(write!(out, "{id}")),
             Self::SpanId(id) => drop(write!(out, "{id}")),
             _ => {}

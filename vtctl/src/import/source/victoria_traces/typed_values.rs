@@ -108,8 +108,8 @@ mod tests {
             ("-9223372036854775808", AttrValue::Int(i64::MIN)),
             ("true", AttrValue::Bool(true)),
             ("1.5", AttrValue::Double(1.5)),
-            ("1e-7", AttrValue::Double(1e-7)),
-            ("1e+21", AttrValue::Double(1e21)),
+            ("0.0000001", AttrValue::Double(1e-7)),
+            ("[1e-7]", AttrValue::Array(vec![AttrValue::Double(1e-7)])),
             (
                 "[1,2.5]",
                 AttrValue::Array(vec![AttrValue::Int(1), AttrValue::Double(2.5)]),
@@ -119,7 +119,7 @@ mod tests {
             assert_eq!(restore_type("custom", text), expected);
         }
         let strings =
-            "01234 1e3 +1 -0 1.0 1.10 .5 True NaN +Inf - 10000000000000000000 [1,2 [1.0] [[1]] [{}] [null] {}";
+            "01234 1e-7 +1 -0 1.0 1.10 .5 True NaN +Inf - 10000000000000000000 [1,2 [1.0] [[1]] [{}] [null] {}";
         for text in strings.split(' ').chain(["[1, 2]", " 1", ""]) {
             assert_eq!(restore_type("custom", text), AttrValue::from(text));
         }

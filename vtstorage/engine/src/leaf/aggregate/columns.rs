@@ -252,8 +252,7 @@ fn display_int(int: i64, displays_zero: bool) -> DisplayValue<'static> {
 }
 
 fn display_double(double: f64, text: &mut String) -> DisplayValue<'_> {
-    let magnitude = double.abs();
-    if (1e-6..1e21).contains(&magnitude) || double.to_bits() == 0 {
+    if double.is_finite() && double.to_bits() != (-0.0_f64).to_bits() {
         return DisplayValue::Double(double);
     }
     *text = double_text(double);

@@ -53,7 +53,7 @@ impl FieldSearchCondition {
         let compiled = filter.compile();
         let special_doubles = [f64::NAN, f64::INFINITY, f64::NEG_INFINITY].map(double_text);
         let may_match_doubles =
-            filter.may_match_text_of("0123456789-+.e") || special_doubles.iter().any(|text| compiled.matches(text));
+            filter.may_match_text_of("0123456789-.") || special_doubles.iter().any(|text| compiled.matches(text));
         let predicate = |is_attribute| ValuePredicate::Field(FieldPredicate::for_present(filter, is_attribute).into());
         let attribute_predicate = predicate(true);
         let field_predicate = predicate(false);

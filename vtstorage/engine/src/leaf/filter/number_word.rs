@@ -2,9 +2,6 @@
 
 use super::string::canonical_int;
 
-/// Doubles of these magnitudes are displayed without an exponent.
-const PLAIN_MAGNITUDES: std::ops::Range<f64> = 1e-6..1e21;
-
 /// Returns the integers that have `word`. The only word of an integer is its magnitude.
 pub(super) fn ints_with_word(word: &str) -> Vec<i128> {
     canonical_int(word).map_or_else(Vec::new, |magnitude| vec![-magnitude, magnitude])
@@ -31,9 +28,7 @@ impl DecimalWord {
         // The displayed digits differ from the exact value by less than this.
         let rounding = (magnitude + 1.0) * f64::EPSILON;
         let is_fraction = |fraction: f64| (magnitude.fract() - fraction).abs() <= rounding;
-        !PLAIN_MAGNITUDES.contains(&magnitude)
-            || self.as_whole == Some(magnitude.trunc())
-            || self.as_fraction.is_some_and(is_fraction)
+        !number.is_finite() || self.as_whole == Some(magnitude.trunc()) || self.as_fraction.is_some_and(is_fraction)
     }
 }
 
