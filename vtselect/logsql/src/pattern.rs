@@ -101,51 +101,10 @@ fn parse_step(prefix: &str, placeholder: &str) -> PatternStep {
         .filter(|(option, _)| option.is_empty() || OPTIONS.contains(&option.trim()))
         .unwrap_or(("", placeholder));
     PatternStep {
-        prefix: unescape_html(prefix),
+        prefix: htmlize::unescape(prefix).into_owned(),
         field: field.trim().to_owned(),
         option: option.trim().to_owned(),
     }
-}
-
-/// Decodes `&lt; &gt; &amp; &quot; &apos; &nbsp;` and numeric escapes. Anything else is left unchanged.
-fn unescape_html(s: &str) -> String {
-    let mut out = String::with_capacity(s.len());
-    let mut rest = s;
-    while let Some(offset) = rest.find('&') {
-        let (before, tail) = rest.split_at(offset);
-        out.push_str(before);
-        let escape = tail.get(1..).and_then(|tail| tail.split_once(';'));
-        match escape.and_then(|(name, after)| Some((html_char(name)?, after))) {
-            Some((c, after)) => {
-                out.push(c);
-                rest = after;
-            }
-            None => {
-                out.push('&');
-                rest = tail.get(1..).unwrap_or("");
-            }
-        }
-    }
-    out + rest
-}
-
-fn html_char(name: &str) -> Option<char> {
-    Some(match name {
-        "lt" => '<',
-        "gt" => '>',
-        "amp" => '&',
-        "quot" => '"',
-        "apos" => '\'',
-        "nbsp" => '\u{a0}',
-        _ => {
-            let code = name.strip_prefix('#')?;
-            let code = match code.strip_prefix(['x', 'X']) {
-                Some(hex) => u32::from_str_radix(hex, 16).ok()?,
-                None => code.parse().ok()?,
-            };
-            char::from_u32(code).filter(|&c| c != '\0')?
-        }
-    })
 }
 
 #[cfg(test)]
@@ -168,6 +127,10 @@ mod tests {
     fn templates_are_text_and_placeholders() {
         assert_eq!(parsed(""), []);
         assert_eq!(parsed("foo"), [triple("foo", "", "")]);
+        assert_eq!(
+            parsed("&rarr; &euro &ampx &#65 &#x80;"),
+            [triple("→ &euro &x A €", "", "")]
+        );
         assert_eq!(
             parsed("a&lt;&#38;&bad;<q: b ><_>c"),
             [triple("a<&&bad;", "b", "q"), triple("", "", ""), triple("c", "", "")]
