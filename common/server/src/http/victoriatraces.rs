@@ -59,7 +59,7 @@ const OPTIONS: &[RequestOption] = &[
         headers: &[],
         rejected_by: ALL_QUERIES,
         neutral_values: &["[]"],
-        replacement: "mask or drop the attributes when they are ingested (--mask.config)",
+        replacement: "unlike VictoriaTraces, vt hides no fields in queries. Mask or drop the attributes when they are ingested (--mask.config)",
     },
     RequestOption::filter("extra_filters", &[RouteGroup::OtherQueries]),
     RequestOption::filter("extra_stream_filters", &[RouteGroup::OtherQueries]),

@@ -88,6 +88,8 @@ pub fn forms_and_extra_filters(target: &LogsqlTarget) {
         (r#"{"span_attr:http.status_code":"500"}"#, "", 1),
         (r#"{"span_attr:http.status_code":["500","200"]}"#, "", 2),
         (r#"{"span_attr:http.status_code":500,"kind":[2,"3"]}"#, "", 1),
+        (r#"{"name":"idle","name":"test-span"}"#, "", 0),
+        ("", r#"{"name":"idle","name":"test-span"}"#, 0),
         ("", r#"{resource_attr:service.name="kraken-web"}"#, 1),
         ("", r#"{"resource_attr:service.name":["kraken-web","kraken.api"]}"#, 1),
         ("", r#"{"resource_attr:service.name":"kraken-api"}"#, 1),

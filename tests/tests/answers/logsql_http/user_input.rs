@@ -76,7 +76,20 @@ pub fn other_spellings_are_understood(target: &LogsqlTarget) {
             "{query}"
         );
     }
-    assert_eq!(target.lines("name:idle | fields name;"), [r#"{"name":"idle"}"#]);
+    for (query, expected) in [
+        ("name:idle | fields name;", r#"{"name":"idle"}"#),
+        ("name:in(name:idle | fields name;) | fields name", r#"{"name":"idle"}"#),
+        (
+            "name:idle | fields name | facets max_values_per_field inf keep_const_fields | fields field_value",
+            r#"{"field_value":"idle"}"#,
+        ),
+        (
+            "name:idle | format 5ms as a | total_stats sum(a) s | fields s",
+            r#"{"s":"NaN"}"#,
+        ),
+    ] {
+        assert_eq!(target.lines(query), [expected], "{query}");
+    }
     for bounds in [
         [("start", "2026-11-20 00:00:03Z"), ("end", "2026-11-20 00:00:05Z")],
         [

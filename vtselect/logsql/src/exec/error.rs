@@ -28,9 +28,11 @@ pub enum ExecError {
 }
 
 impl ExecError {
-    /// Creates the error for a pipe that is parsed but cannot be executed.
+    /// Creates the error for a pipe that depends on the storage of VictoriaTraces.
     pub fn unsupported_pipe(name: &str) -> Self {
-        Self::Unsupported(format!("pipe `{name}`"))
+        Self::Unsupported(format!(
+            "vt's storage differs from that of VictoriaTraces, so the pipe `{name}`"
+        ))
     }
 }
 

@@ -189,12 +189,12 @@ pub(super) fn number(c: &mut LogsqlCursor<'_>) -> Result<(f64, String)> {
     }
 }
 
-/// Parses a number of at least `min` in any notation and truncates it to an integer. Returns its value and its source
-/// text.
+/// Parses a number of at least `min` in any notation and truncates it to an integer, which for `inf` is the largest.
+/// Returns its value and its source text.
 pub(super) fn integer_at_least(c: &mut LogsqlCursor<'_>, min: u64) -> Result<(u64, String)> {
     let mark = c.mark();
     let (number, text) = number(c)?;
-    if number >= min as f64 && number <= u64::MAX as f64 {
+    if number >= min as f64 {
         return Ok((number as u64, text));
     }
     Err(c.error_at(mark, format!("expected a number of at least {min}, found '{text}'")))

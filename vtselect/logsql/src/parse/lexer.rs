@@ -54,15 +54,17 @@ pub(super) fn tokenize(query: &str) -> Vec<LogsqlToken<'_>> {
             start,
             space_before: spaced,
         });
-        if kind == LogsqlTokenKind::End {
+        if kind == LogsqlTokenKind::End || raw == ")" {
             drop_last_semicolon(&mut tokens);
+        }
+        if kind == LogsqlTokenKind::End {
             return tokens;
         }
         rest = trimmed.get(raw.len()..).unwrap_or("");
     }
 }
 
-/// Removes a trailing semicolon, which ends a statement in other languages.
+/// Removes a semicolon before the last token. A query or a subquery may end with one, like a statement in SQL.
 fn drop_last_semicolon(tokens: &mut Vec<LogsqlToken<'_>>) {
     let last = tokens.len().wrapping_sub(2);
     if tokens
@@ -202,6 +204,7 @@ mod tests {
         assert_eq!(token_values("don’t won’t"), ["don", "’", "t", " won", "’", "t", ""]);
         assert_eq!(token_values("\u{feff}a\u{200b} b\u{200b}"), ["a", " b", ""]);
         assert_eq!(token_values("a\u{ad}b c ;\n"), ["a", "b", " c", " "]);
+        assert_eq!(token_values("(a;) (b;;)"), ["(", "a", ")", " (", "b", ";", ")", ""]);
         assert_eq!(token_values("a;b “"), ["a", ";", "b", " “", ""]);
         let long = format!("“{}”", "a".repeat(MAX_TYPOGRAPHIC_STRING_BYTES));
         assert_eq!(token_values(&long).first().map(String::as_str), Some("“"));

@@ -11,9 +11,9 @@ use common_plan::query::scalar::{DAY, TimeArgument, TimeError, TimeRole};
 use common_server::http::victoriatraces::{RouteGroup, check_options};
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::tenant_from_headers;
+use serde::de::{Deserializer as _, MapAccess, Visitor};
 use serde_json::Value;
-use std::collections::BTreeMap;
-use std::fmt::Write as _;
+use std::fmt::{self, Write as _};
 use std::time::Duration;
 use url::form_urlencoded;
 use utoipa::IntoParams;
@@ -324,7 +324,9 @@ impl LogsqlArgs {
         };
         let parse = |text: &str| parse_time(text, self.now, self.zone_offset).map(|time| time.ns);
         // A filter needs a zone after a fraction of a second.
-        let as_in_filter = parse(text).or_else(|| parse(&format!("{text}Z"))?.checked_sub(self.zone_offset));
+        let as_in_filter = parse(text)
+            .or_else(|| parse(&format!("{text}Z"))?.checked_sub(self.zone_offset))
+            .or_else(|| parse(&with_lowercase_units(text)));
         // In a filter, `2026` is a year, and `-60` is a minute ago.
         let is_timestamp = text.len() != 4 && !text.starts_with('-');
         match (TimeArgument::parse(text, role), as_in_filter) {
@@ -455,6 +457,12 @@ impl LogsqlArgs {
     }
 }
 
+/// Converts `2H` to `2h`. `M` stays, because it could mean minutes or months.
+fn with_lowercase_units(time: &str) -> String {
+    let parts: Vec<String> = time.split('M').map(str::to_lowercase).collect();
+    parts.join("M").replace("Ms", "ms")
+}
+
 /// Builds the error for a query that cannot be parsed, with a hint if it is in another language or has a typo.
 fn parse_error_with_hint(text: &str, context: &ParseContext, error: &LogsqlParseError) -> LogsqlApiError {
     LogsqlApiError::bad_request(
@@ -477,8 +485,30 @@ fn add_global_filters(query: &mut LogsqlQuery) {
     });
 }
 
-/// Maps each field to its allowed values.
-type AllowedValues = BTreeMap<String, Vec<String>>;
+/// Fields with their allowed values. If a field is repeated, all of its conditions must hold.
+type AllowedValues = Vec<(String, Vec<String>)>;
+
+/// Reads all members of a JSON object. A map would drop repeated keys, and so weaken a restriction.
+struct MembersVisitor;
+
+impl<'de> Visitor<'de> for MembersVisitor {
+    type Value = Vec<(String, Value)>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        std::iter::from_fn(|| map.next_entry().transpose()).collect()
+    }
+}
+
+fn json_members(text: &str) -> serde_json::Result<Vec<(String, Value)>> {
+    let mut reader = serde_json::Deserializer::from_str(text);
+    let members = reader.deserialize_map(MembersVisitor)?;
+    reader.end()?;
+    Ok(members)
+}
 
 /// Parses a filter given as LogsQL or as JSON: `{"f":"v","g":["a","b"]}`.
 fn extra_filter(text: &str, context: &ParseContext) -> Result<LogsqlFilter, LogsqlApiError> {
@@ -533,7 +563,7 @@ fn parse_json_filter(text: &str) -> Result<Option<AllowedValues>, LogsqlApiError
     if !inside.trim_start().starts_with('"') {
         return Ok(None);
     }
-    let parsed: BTreeMap<String, Value> = match serde_json::from_str(text) {
+    let parsed = match json_members(text) {
         Ok(parsed) => parsed,
         // A stream selector may start with a quoted label.
         Err(_) if !text.contains("\":") => return Ok(None),
@@ -556,7 +586,7 @@ fn parse_json_filter(text: &str) -> Result<Option<AllowedValues>, LogsqlApiError
         })?;
         // An empty list adds no condition.
         if !values.is_empty() {
-            allowed.insert(field, values);
+            allowed.push((field, values));
         }
     }
     Ok(Some(allowed))
@@ -594,6 +624,7 @@ mod tests {
             ("*|count()+n&format=CSV&extrapolate=On", "n\n0", ""),
             ("*|count()+n&format=json&explain=OFF", r#"{"n":"0"}"#, ""),
             ("*|count()+n&format=cvs", r#"{"n":"0"}"#, r#"format="cvs" is ignored"#),
+            ("*|count()+n&start=now-2H&end=500MS", r#"{"n":"0"}"#, ""),
             ("*&extrapolate=flase", "", r#"extrapolate="flase" is read as true"#),
             ("*&raw=%C3%A9%0A", "", r#"raw="%C3%A9\n" is read as true"#),
         ] {

@@ -9,7 +9,7 @@ use crate::exec::row_store::RowStore;
 use crate::exec::rows::RowColumn;
 use crate::exec::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 use crate::fields::TIME;
-use crate::value::{format_float, parse_number, parse_rfc3339};
+use crate::value::{format_float, parse_float, parse_rfc3339};
 use common_model::invariant::DebugUnwrap;
 use common_plan::query::natural_order::compare_values;
 
@@ -156,7 +156,7 @@ impl<'s> RunningAggregate<'s> {
             RunningFunc::Max(fields) => self.keep_best(fields, row, Ordering::Greater),
             RunningFunc::Min(fields) => self.keep_best(fields, row, Ordering::Less),
             RunningFunc::Sum(_) => {
-                for number in self.row_values(row).into_iter().filter_map(|value| parse_number(value)) {
+                for number in self.row_values(row).into_iter().filter_map(|value| parse_float(value)) {
                     let number = number * f64::from(weight);
                     self.sum = if self.sum.is_nan() { number } else { self.sum + number };
                 }

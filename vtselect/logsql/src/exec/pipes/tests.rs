@@ -347,7 +347,10 @@ fn unsupported_pipes_are_rejected_by_name() {
         ("query_stats", "query_stats"),
     ] {
         let error = pipeline(&[pipe], &context()).err().expect(pipe);
-        assert_eq!(error.to_string(), format!("pipe `{name}` is not supported"));
+        assert_eq!(
+            error.to_string(),
+            format!("vt's storage differs from that of VictoriaTraces, so the pipe `{name}` is not supported")
+        );
     }
     let error = pipeline(&["limit 1"; 300], &context()).err().expect("too long");
     assert!(matches!(error, ExecError::Invalid(_)), "{error}");

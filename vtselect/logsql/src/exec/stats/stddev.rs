@@ -1,6 +1,7 @@
-//! `stddev`: the standard deviation of the values that are numbers, durations or sizes.
+//! `stddev`: the standard deviation of the values that are plain decimals. As in VictoriaTraces, it skips
+//! durations and sizes, although `sum` and `avg` read them.
 
-use common_plan::query::scalar::format_float;
+use common_plan::query::scalar::{format_float, parse_float};
 
 use super::states::StddevState;
 use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
@@ -21,7 +22,11 @@ impl TypedStatsFunction for StddevFunction {
     }
 
     fn update(&self, state: &mut StddevState, columns: &StatsInputColumns<'_>, rows: &[usize]) {
-        columns.for_each_number(rows, |number, count| state.update_f64_times(number, count));
+        columns.for_each(rows, |value, count| {
+            if let Some(number) = parse_float(value) {
+                state.update_f64_times(number, count * columns.weight());
+            }
+        });
     }
 
     fn finish(&self, state: StddevState, _: f64) -> ArcStr {

@@ -58,6 +58,7 @@ fn functions_return_the_expected_results() {
         ("rate()", "2"),
         ("rate_sum(n)", "7.5"),
         ("stddev(n)", "3.559026084010437"),
+        ("stddev(d)", "NaN"),
         ("sum_len(s)", "6"),
         ("min(n)", "2"),
         ("max(n)", "x"),
