@@ -18,6 +18,7 @@ from differential.forms import FORMS
 from differential.logsql_endpoints import with_empty_steps, with_ordered_ties, without_zero_fractions
 from differential.outcomes import Outcome, Row, differences, has_results, parse_output, parse_response
 from differential.selectors import SelectorGenerator, SeriesScope
+from differential.unset_status import with_unset_status
 from differential.workload import MINUTES, START, generate_calls
 
 SEED = int(os.environ.get("PREVIOUS_RELEASE_SEED", "0"))
@@ -38,6 +39,12 @@ class Correction:
 
 
 CORRECTIONS: tuple[Correction, ...] = (
+    Correction(
+        "an unset status is 0",
+        r"logsql/",
+        "logsql/stats_query?query=* | stats by (status_code) count() as x&start=$start&end=$end&time=$end",
+        with_unset_status,
+    ),
     Correction(
         "hits includes empty steps",
         r"logsql/hits\?",

@@ -5,10 +5,11 @@ import time
 
 from differential.deployment import Deployment
 from differential.outcomes import Outcome
+from differential.unset_status import with_unset_status
 
 
 def with_empty_steps(previous: Deployment, request: str) -> Outcome:
-    outcome = previous.send(request)
+    outcome = with_unset_status(previous, request)
     grid = re.search(r"&start=(\d+)&end=(\d+)&step=(\d+)m(&|$)", request)
     if outcome.status != 200 or not grid:
         return outcome
@@ -28,13 +29,13 @@ def without_zero_fractions(previous: Deployment, request: str) -> Outcome:
     return outcome
 
 
-def natural_key(text: str) -> list[tuple[str, int]]:
-    """Runs of digits compare by value."""
-    return [("0", int(part)) if part.isdecimal() else (part, 0) for part in re.findall(r"\d+|\D", text)]
+def natural_key(text: str) -> list[tuple[str, int, int]]:
+    """Runs of digits compare by value and then by length, and precede other characters."""
+    return [("", int(part), len(part)) if part.isdecimal() else (part, 0, 0) for part in re.findall(r"\d+|\D", text)]
 
 
 def with_ordered_ties(previous: Deployment, request: str) -> Outcome:
-    outcome = previous.send(request)
+    outcome = with_unset_status(previous, request)
     if outcome.status == 200:
         outcome.content.get("values", []).sort(key=lambda item: (-item["hits"], natural_key(item["value"])))
         for facet in outcome.content.get("facets", []):
