@@ -119,7 +119,7 @@ fn newer_syntax_is_accepted_where_it_is_unambiguous() {
         ),
         (
             r#"* | fields "a:"*, b | copy "c:"* "d"* | sum("e."*) s"#,
-            r#"* | fields "a:*", b | copy "c:*" as d* | stats sum(e.*) as s"#,
+            r#"* | fields "a:"*, b | copy "c:"* as d* | stats sum(e.*) as s"#,
         ),
         (
             r#"* | union rows({a=1 "b c":-2.5,d:e:f}{},) | union rows()"#,

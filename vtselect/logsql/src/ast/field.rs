@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::quote::{AlwaysQuoted, MaybeQuoted};
+use crate::quote::MaybeQuoted;
 
 /// A single field (`name`), all fields with a prefix (`prefix*`), or all fields (`*`).
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -61,8 +61,7 @@ impl fmt::Display for FieldPattern {
         match self.prefix() {
             None => MaybeQuoted(&self.0).fmt(f),
             Some("") => f.write_str("*"),
-            Some(prefix) if MaybeQuoted(prefix).to_string() == prefix => f.write_str(&self.0),
-            Some(_) => AlwaysQuoted(&self.0).fmt(f),
+            Some(prefix) => write!(f, "{}*", MaybeQuoted(prefix)),
         }
     }
 }
@@ -115,8 +114,8 @@ mod tests {
         for (text, expected) in [
             ("foo*", "foo*"),
             ("*", "*"),
-            ("a b*", "\"a b*\""),
-            ("in*", "\"in*\""),
+            ("a b*", "\"a b\"*"),
+            ("in*", "\"in\"*"),
             ("in", "\"in\""),
             ("x:y", "\"x:y\""),
         ] {

@@ -1,5 +1,7 @@
 //! Pushes `stats` and value counts down to storage as aggregate queries, and converts the resulting groups to rows.
 
+use std::collections::HashSet;
+
 use common_model::span::weight;
 use common_plan::query::scalar::{BucketSize, BucketSpec};
 use common_plan::query::states::{MinOrMax, PickStrategy, State, StateList};
@@ -395,7 +397,16 @@ fn returns_time(func: &StatsFunc) -> bool {
 
 /// Returns the equivalent storage function and its columns, or `None` if the function requires rows.
 fn push_down_function(func: &StatsFunc) -> Option<(FunctionKind, Vec<Column>)> {
-    let patterns = |fields: &[FieldPattern]| resolve_columns(fields.iter().map(FieldPattern::as_str));
+    // A field that is listed twice counts once.
+    let patterns = |fields: &[FieldPattern]| {
+        let mut listed: HashSet<&str> = HashSet::new();
+        resolve_columns(
+            fields
+                .iter()
+                .map(FieldPattern::as_str)
+                .filter(|name| listed.insert(*name)),
+        )
+    };
     Some(match func {
         StatsFunc::Min(_) if returns_time(func) => (FunctionKind::Min, vec![start_time_column()]),
         StatsFunc::Max(_) if returns_time(func) => (FunctionKind::Max, vec![start_time_column()]),

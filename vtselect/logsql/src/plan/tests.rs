@@ -244,6 +244,16 @@ fn statistics_are_aggregates_with_shared_states() {
 }
 
 #[test]
+fn a_repeated_field_is_summed_once() {
+    with_plan("* | stats sum(duration, duration) s", |planned| {
+        let QueryShape::Aggregate(query) = &planned.plan.shape else {
+            panic!("an aggregate")
+        };
+        assert_eq!(query.functions[0].columns.len(), 1);
+    });
+}
+
+#[test]
 fn min_and_max_of_time_use_the_start_column() {
     with_plan("* | stats by (name) max(_time) last", |planned| {
         let (QueryShape::Aggregate(query), PipelineSource::Stats(grouping)) = (&planned.plan.shape, &planned.source)

@@ -1,5 +1,6 @@
 //! The input columns of a stats function within one block.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use common_plan::query::scalar::parse_number;
@@ -26,6 +27,8 @@ pub(super) struct StatsInputColumn<'r> {
     /// True if the column was selected by its exact name. Rows without a value then contribute an empty value.
     /// Otherwise they are skipped.
     selected_by_name: bool,
+    /// True if an earlier argument selects the same field, as in `sum(a, a*)`.
+    is_repeated: bool,
 }
 
 impl<'r> StatsInputColumns<'r> {
@@ -33,6 +36,7 @@ impl<'r> StatsInputColumns<'r> {
     /// A prefix expands to the block's matching columns.
     pub fn select(rows: &'r RowBlock, fields: &[FieldPattern]) -> Self {
         let mut columns = Vec::with_capacity(fields.len());
+        let mut selected: HashSet<&str> = HashSet::new();
         for field in fields {
             if field.prefix().is_none() {
                 let column = rows.column(field.as_str());
@@ -40,6 +44,7 @@ impl<'r> StatsInputColumns<'r> {
                     name: column.map(|column| &column.name),
                     values: column.map_or(&[], |column| column.values.as_slice()),
                     selected_by_name: true,
+                    is_repeated: !selected.insert(field.as_str()),
                 });
                 continue;
             }
@@ -48,6 +53,7 @@ impl<'r> StatsInputColumns<'r> {
                     name: Some(&column.name),
                     values: &column.values,
                     selected_by_name: false,
+                    is_repeated: !selected.insert(&column.name),
                 });
             }
         }
@@ -83,6 +89,7 @@ impl<'r> StatsInputColumns<'r> {
             name: None,
             values: &[],
             selected_by_name: true,
+            is_repeated: false,
         })
     }
 
@@ -97,10 +104,10 @@ impl<'r> StatsInputColumns<'r> {
     }
 
     /// Calls `visit` with each value and its run length, column by column. Rows without a value are skipped, except in
-    /// columns selected by name, where they yield the empty string.
+    /// columns selected by name, where they yield the empty string. Each field is visited once.
     pub(super) fn for_each(&self, rows: &[usize], mut visit: impl FnMut(&ArcStr, u64)) {
         let empty = ArcStr::default();
-        for column in &self.columns {
+        for column in self.columns.iter().filter(|column| !column.is_repeated) {
             if column.values.is_empty() {
                 if column.selected_by_name && !rows.is_empty() {
                     visit(&empty, rows.len() as u64);
