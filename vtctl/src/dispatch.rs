@@ -295,7 +295,7 @@ async fn fetch_status(client: &NodeHttpClient, arguments: &CliArguments) -> Resu
         Ok(addrs) => {
             let status = requests::get(client, &addrs, "/cluster/status").await?;
             let other_nodes: Vec<&String> = arguments.addr.iter().filter(|addr| !addrs.contains(addr)).collect();
-            Ok(separate_clusters::add_warning(client, &other_nodes, status).await?)
+            Ok(separate_clusters::add_warnings(client, &other_nodes, status).await?)
         }
         Err(error) => Err(error),
     };

@@ -211,6 +211,23 @@ mod tests {
     }
 
     #[test]
+    fn an_import_skips_a_select_node_that_requires_the_query_token() {
+        let addrs = [mock_node(401, "").0, mock_node(200, "").0];
+        let arguments = args_for(&addrs, "members");
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
+        let route = runtime.block_on(async {
+            let client = arguments.connection.build_client(&arguments.addr).unwrap();
+            routing::locate(&client, &addrs, routing::NodeApi::Insert)
+                .await
+                .unwrap()
+        });
+        assert_eq!(route.addrs, [addrs[1].clone()]);
+    }
+
+    #[test]
     fn a_sign_in_page_is_not_a_success() {
         for status in [200, 302] {
             let (addr, _) = mock_node_with_headers(status, "content-type: text/html\r\n", "<p>Sign in</p>");

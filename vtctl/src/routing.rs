@@ -107,6 +107,8 @@ enum ProbeResult {
     },
     /// The node is another component. Holds the addresses of the nodes in its flags.
     OtherComponent(Vec<String>),
+    /// The node denies a request that the right component allows, so it gets the command only if no other node can.
+    Denied(NodeRequestError),
     NoResponse(NodeRequestError),
 }
 
@@ -114,6 +116,7 @@ enum ProbeResult {
 pub(crate) async fn locate(client: &NodeHttpClient, given: &[String], api: NodeApi) -> Result<NodeRoute, RoutingError> {
     let mut addrs = given.to_vec();
     let mut others: Vec<String> = Vec::new();
+    let mut denying: Vec<String> = Vec::new();
     let mut failures = Vec::new();
     let mut named_by: BTreeMap<String, String> = BTreeMap::new();
     let mut index = 0;
@@ -127,7 +130,7 @@ pub(crate) async fn locate(client: &NodeHttpClient, given: &[String], api: NodeA
                 {
                     return Err(RoutingError::OtherCluster { storage, select: addr });
                 }
-                addrs.retain(|candidate| !others.contains(candidate));
+                addrs.retain(|candidate| !others.contains(candidate) && !denying.contains(candidate));
                 let standalone = is_standalone.then(|| addr.clone());
                 let discovered = (!given.contains(&addr)).then_some(addr);
                 return Ok(NodeRoute {
@@ -144,6 +147,10 @@ pub(crate) async fn locate(client: &NodeHttpClient, given: &[String], api: NodeA
                         addrs.push(candidate);
                     }
                 }
+            }
+            ProbeResult::Denied(error) => {
+                denying.push(addr);
+                failures.push(error);
             }
             ProbeResult::NoResponse(error) => failures.push(error),
         }
@@ -165,6 +172,10 @@ async fn probe(client: &NodeHttpClient, addr: &str, api: NodeApi) -> ProbeResult
         Ok(body) => {
             let is_standalone = is_standalone_settings(&body);
             return ProbeResult::Usable { is_standalone };
+        }
+        // An insert node answers its probe without credentials, but a select node requires them for unknown paths.
+        Err(error @ NodeRequestError::Rejected { status: 401 | 403, .. }) if api == NodeApi::Insert => {
+            return ProbeResult::Denied(error);
         }
         Err(NodeRequestError::Rejected { .. }) => return ProbeResult::Usable { is_standalone: false },
         Err(error) => return ProbeResult::NoResponse(error),

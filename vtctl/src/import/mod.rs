@@ -209,7 +209,11 @@ fn describe_losses(counts: &ImportCounts) -> Option<String> {
             counts.rejected, counts.errors
         ))
     } else if counts.accepted == 0 {
-        Some("no span was found. Check the input, --start and --end".to_owned())
+        Some(
+            "no span was found. Check the input, --start and --end. With a URL, --tenant also selects the source's \
+             tenant. To read another one, name it too, as in --sourceHeader 'AccountID: 0' --tenant 5:0"
+                .to_owned(),
+        )
     } else {
         None
     }
