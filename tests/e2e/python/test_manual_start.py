@@ -63,4 +63,5 @@ def test_migration_from_tempo(shell, sample_server):
 
 @runs("start/from-victoriatraces.md")
 def test_migration_from_victoriatraces(shell, sample_server):
+    shell.write("query.token", "a-server-on-loopback-ignores-it\n")
     import_history(shell, sample_server, "http://victoria-traces:10428", "")
