@@ -25,7 +25,7 @@ import { selectionFilter } from './query.js';
 /** @typedef {import('./types.js').ErrorsResponse} ErrorsResponse */
 /** @typedef {ErrorsResponse['kinds'][number]} ErrorGroup */
 
-/** Nearly the same grouping in LogsQL, for "Copy query". */
+/** The same grouping in LogsQL, for "Copy query". */
 const GROUPING_PIPES = `${ERROR_PATTERN_PIPES} | stats by ("${SERVICE}", name, pattern) count() hits`;
 
 /** @param {HTMLElement} root @param {AbortSignal} signal @returns {(query: ExploreQuery) => void} */

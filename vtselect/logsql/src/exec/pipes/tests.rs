@@ -415,8 +415,8 @@ fn string_pipes_handle_edge_cases_and_non_ascii_input() {
         ),
         ("2edfed59-dead-4073-beef-28d321ca71a7", "<UUID>"),
         ("0xdead ffffffff 5f3a id_c0de", "0x<N> <N> <N> id_<N>"),
-        ("dead feed exceeded a decade", "<N> <N> ex<N> a <N>"),
-        ("sha256 12fast faces the-dead-end", "sh<N> <N>st <N>s the-<N>-end"),
+        ("dead feed exceeded a decade", "dead feed exceeded a decade"),
+        ("sha256 12fast faces the-dead-end", "sha256 12fast faces the-dead-end"),
         ("<N>:<N>:<N>.<N>:<N>:<N>", "<TIME>:<N>:<N>"),
     ] {
         assert_eq!(message("collapse_nums prettify", text), expected);
