@@ -200,6 +200,8 @@ fn words_that_follow_a_value_keep_their_meaning_in_quotes() {
 fn quoted_stars_and_odd_literals_survive_printing() {
     for (given, expected) in [
         ("a:in(\"*\")", "a:in(\"*\")"),
+        ("a:in(b:range[1, 2) | keep a)", "a:in(b:range[1, 2) | fields a)"),
+        ("a:in(b[1], c)", "a:in(\"b[1]\",c)"),
         ("a:=*", "a:=\"\"*"),
         ("a:>\"2024-01-01 00:00:00Z\"", "a:>\"2024-01-01 00:00:00Z\""),
         ("a:>nan", "a:>nan"),

@@ -80,6 +80,8 @@ pub(super) fn maybe_prefix(
 pub(super) fn values(c: &mut LogsqlCursor<'_>, test: fn(FilterValues) -> FieldTest) -> Result<Option<FieldTest>> {
     let mark = c.mark();
     let list_error = match arguments(c) {
+        // The `)` ends a range in a subquery, as in `(f:range[1, 2) | fields f)`.
+        Ok(_) if has_open_bracket(c, mark) => c.error("expected quotes around a value with '['"),
         Ok(arguments) if arguments.contains(&FilterFunctionArgument::Star) => {
             if arguments.len() > 1 {
                 crate::parse::typos::record_star_in_list(c, mark);
@@ -100,6 +102,12 @@ pub(super) fn values(c: &mut LogsqlCursor<'_>, test: fn(FilterValues) -> FieldTe
         Err(error) if error.position() >= list_error.position() => Err(error),
         Err(_) => Err(list_error),
     }
+}
+
+/// True if the last square bracket since `mark` is an opening one.
+fn has_open_bracket(c: &LogsqlCursor<'_>, mark: CursorMark) -> bool {
+    let last = c.since(mark).iter().rfind(|token| matches!(token.raw, "[" | "]"));
+    last.is_some_and(|token| token.raw == "[")
 }
 
 pub(super) fn regexp(c: &mut LogsqlCursor<'_>) -> Result<Option<FieldTest>> {
