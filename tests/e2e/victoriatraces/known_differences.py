@@ -29,6 +29,9 @@ KNOWN_DIFFERENCES = [
     KnownDifference("`f:<=0`", r'\| (math|eval) [^|]*(\b_msg\b|"span_attr:note")', r' / .*"NaN"'),
     KnownDifference("Comparisons with integers above", r'unix_nano(:\d")?:[<>]'),
     KnownDifference("`string_range` on whole numbers", rf"\| .*{INTEGER_FIELDS}:(!?~|re\(|seq\(|string_range\()"),
+    KnownDifference("`f:*00*`", rf'{INTEGER_FIELDS}:\*"0\d+"\*'),
+    KnownDifference('`"prefix*":""`', r'(\*"|"\*):in\(.*, ""\)'),
+    KnownDifference("`partition by`", r"partition by [^|]*\| (stats )?(count|rate)\(\*?\)[^|,]*$"),
     KnownDifference("`<W>` in `pattern_match`", r'"span_attr:message":pattern_match_prefix\("<W>"\)'),
     KnownDifference("the newest rows", rf"^query .*(time_offset=|:(in|contains_a..)\([^|]* \| ).*{NEWEST_ROWS}"),
     KnownDifference("`value_type`", r":value_type\("),
@@ -43,7 +46,7 @@ KNOWN_DIFFERENCES = [
     KnownDifference("a field with `-0`", r"\| (math|eval) ", r'("\w+": )"0".* / .*\1"-0"'),
     KnownDifference(
         "A result that is not a number",
-        r"^stats_query.*count\(\) r0 \| (rename|mv|copy|cp|fields|keep|sort|order|first|last) ",
+        r"^stats_query.*\| stats [^|]*\| (rename|mv|copy|cp|fields|keep|sort|order|first|last) ",
         r'"\(value\)": "NaN".* / \d+ rows; only here: \[\]$',
     ),
     KnownDifference("A label from `format if", r"^stats_query.*\| format if ", r'^((?!"r\d+":).)* / .*"r\d+": ""'),
