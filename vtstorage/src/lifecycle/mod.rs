@@ -8,7 +8,6 @@
 //! | `tenants`, `erasure`, `downsampling`, `tiering` | One service each |
 //! | `rollups` | The job that precomputes span metrics |
 //! | `standalone_import` | Imports the state of a standalone store into its cluster |
-//! | `foreign_directory` | Keeps a new store out of another product's data directory |
 //! | `closing_gate`, `epochs` | When partitions may become read-only, and when writes to them have ended |
 //! | `restore_hold` | Pauses deletions by the settings of a backup until an operator decides |
 //! | `revocations` | Ended browser sessions |
@@ -19,7 +18,6 @@ mod closing_gate;
 mod downsampling;
 mod epochs;
 mod erasure;
-mod foreign_directory;
 mod metadata_store;
 mod restore_hold;
 mod revocations;

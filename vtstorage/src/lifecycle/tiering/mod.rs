@@ -176,10 +176,8 @@ impl ConfiguredBucket {
     /// node's `--storageDataPath`.
     ///
     /// # Errors
-    /// Fails if the flags or the credentials are invalid, or if the directory belongs to another product.
+    /// Fails if the flags or the credentials are invalid.
     pub fn open(config: &TieringConfig, directory: &Path) -> io::Result<Self> {
-        // This is the first use of the directory in both `vtstorage` and `vtsingle`.
-        super::foreign_directory::reject_foreign_directory(directory)?;
         let bucket = BucketStore::open(&config.bucket, &directory.join(INDEX_DIR)).map_err(io::Error::other)?;
         Ok(Self {
             policy: config.policy(bucket.is_some()).map_err(io::Error::other)?,

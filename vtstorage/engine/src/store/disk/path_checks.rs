@@ -26,6 +26,14 @@ pub(super) fn rejection_reason(path: &Path) -> Option<String> {
     if !is_new {
         return None;
     }
+    // Deleting that directory after the migration would delete the new store too.
+    if path.join("partitions").is_dir() && path.join("flock.lock").exists() {
+        return Some(
+            "this path holds the data of VictoriaTraces, which vt cannot open: set --storageDataPath to a new \
+             directory, and copy the spans with `vtctl import --victoriatraces URL`"
+                .to_owned(),
+        );
+    }
     let read = |file: &str| fs::read_to_string(file).unwrap_or_default();
     let mount_point = find_unmounted(&read("/etc/fstab"), &read("/proc/self/mountinfo"), &path)?;
     Some(format!(
@@ -107,6 +115,20 @@ mod tests {
             assert_eq!(check(mountinfo, path), None, "{path}");
         }
         assert_eq!(find_unmounted("", ROOT, Path::new("/data")), None);
+    }
+
+    #[test]
+    fn only_a_new_store_is_rejected_in_a_directory_of_victoriatraces() {
+        let root = tempfile::tempdir().unwrap();
+        let path = root.path();
+        fs::create_dir(path.join("partitions")).unwrap();
+        fs::write(path.join("flock.lock"), "").unwrap();
+        let reason = rejection_reason(path).unwrap();
+        assert!(reason.contains("vtctl import"), "{reason}");
+
+        fs::create_dir(path.join("data")).unwrap();
+        fs::write(path.join(FORMAT_FILE), "vtstorage format 1\n").unwrap();
+        assert_eq!(rejection_reason(path), None);
     }
 
     #[test]
