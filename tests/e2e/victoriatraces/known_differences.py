@@ -49,7 +49,9 @@ KNOWN_DIFFERENCES = [
         r"^stats_query.*\| stats [^|]*\| (rename|mv|copy|cp|fields|keep|sort|order|first|last) ",
         r'"\(value\)": "NaN".* / \d+ rows; only here: \[\]$',
     ),
-    KnownDifference("A label from `format if", r"^stats_query.*\| format if ", r'^((?!"r\d+":).)* / .*"r\d+": ""'),
+    KnownDifference(
+        "A label from `format if", r"^stats_query.*\| format if ", r'^(?!.*"(r\d+|absent)":.* / ).* / .*"(r\d+|absent)": ""'
+    ),
     KnownDifference("`by (x:2)` of negative fractions", r'"span_attr:load":\d'),
     KnownDifference("`hidden_fields_filters`", r"&hidden_fields_filters=", r" / 4\d\d "),
 ]

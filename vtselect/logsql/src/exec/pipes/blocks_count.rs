@@ -1,4 +1,4 @@
-//! `blocks_count`: counts the input blocks. The block size depends on the row source.
+//! `blocks_count`: counts the input blocks. The block size depends on the row source. Without input, there is no result.
 
 use crate::ast::pipes::NamedResultPipe;
 use crate::exec::{ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
@@ -22,6 +22,9 @@ impl PipeExec for BlocksCountExec {
     }
 
     fn finish(&mut self, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
+        if self.blocks == 0 {
+            return Ok(());
+        }
         let mut rows = RowBlock::new(1);
         rows.set(&self.result, vec![self.blocks.to_string().into()]);
         out(rows).map(drop)

@@ -149,6 +149,12 @@ fn run(pipes: &[&str], blocks: impl IntoIterator<Item = RowBlock>) -> (Vec<RowPa
     (found, demand)
 }
 
+#[test]
+fn blocks_count_returns_no_row_without_input() {
+    let (found, _) = run(&["blocks_count"], Vec::<RowBlock>::new());
+    assert!(found.is_empty(), "{found:?}");
+}
+
 fn value() -> impl Strategy<Value = String> {
     let fixed = select(vec![
         "",
