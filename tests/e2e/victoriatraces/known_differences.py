@@ -28,7 +28,7 @@ KNOWN_DIFFERENCES = [
     KnownDifference("`f:<=0`", r'"span_attr:note":[<>]|l[et]_field\("span_attr:note"'),
     KnownDifference("`f:<=0`", r'\| (math|eval) [^|]*(\b_msg\b|"span_attr:note")', r' / .*"NaN"'),
     KnownDifference("Comparisons with integers above", r'unix_nano(:\d")?:[<>]'),
-    KnownDifference("`string_range` on whole numbers", rf"\| .*{INTEGER_FIELDS}:(!?~|re\(|seq\(|string_range\()"),
+    KnownDifference("`string_range` on whole numbers", rf'\| .*{INTEGER_FIELDS}:(!?~|re\(|seq\(|string_range\()(?!"\.[*+]")'),
     KnownDifference("`f:*00*`", rf'{INTEGER_FIELDS}:\*"0\d+"\*'),
     KnownDifference('`"prefix*":""`', r'(\*"|"\*):in\(.*, ""\)'),
     KnownDifference("`partition by`", r"partition by [^|]*\| (stats )?(count|rate)\(\*?\)[^|,]*$"),
