@@ -175,8 +175,8 @@ fn a_filter_erases_only_what_a_search_with_it_finds() {
     let preview = run_vtctl_ok(&server, &["erase", "spans", "--logsql", &filter, "--start", &start]);
     assert!(preview.contains("No stored data matches"), "{preview}");
     let filter = filter.replace("in(", "in(options(ignore_global_time_filter=true) ");
-    let preview = run_vtctl_ok(&server, &["erase", "spans", "--logsql", &filter, "--start", &start]);
-    assert!(!preview.contains("No stored data matches"), "{preview}");
+    let preview = run_vtctl(&server, &["erase", "spans", "--logsql", &filter, "--start", &start]);
+    assert!(preview.stdout.contains("Found 2 spans of 1 trace"), "{preview:?}");
 
     // Spans store the kind as a number, so without a translation this would match every span.
     run_vtctl_ok(

@@ -5,6 +5,9 @@ use common_base::config::{ByteSize, EffectiveFlags};
 use common_base::memory::{MemoryBudget, MemoryConsumer};
 use common_server::http::ConnectionLimits;
 
+/// The checkpoint of remote write arrives as one request, and takes about 300 bytes per series.
+const MAX_CHECKPOINT_BYTES: u64 = 1 << 30;
+
 /// Limits on the concurrent requests of other nodes.
 #[derive(Args, Clone, PartialEq, Debug)]
 pub struct ServerConfig {
@@ -51,6 +54,7 @@ impl ServerConfig {
         // A select node sends all queries on one connection, and considers this node down if a call has to wait there.
         let queries = u32::try_from(self.concurrent_queries()).unwrap_or(u32::MAX);
         limits.max_streams = limits.max_streams.saturating_add(queries);
+        limits.body.max_bytes = limits.body.max_bytes.max(MAX_CHECKPOINT_BYTES);
     }
 
     /// Returns `--storage.maxConcurrentQueries`, or a default based on the number of CPUs.

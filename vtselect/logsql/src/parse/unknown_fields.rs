@@ -35,8 +35,7 @@ impl KnownRowFields {
         let added = fields_added_by(pipe);
         self.added_fields.extend(added.iter().flatten().cloned());
         for name in fields_read_by(pipe) {
-            if let Some(reason) = unknown_field_message(&name).filter(|_| !self.added_fields.contains(&name)) {
-                let typo = TypoDiagnostic::from(reason).with_severity(TypoSeverity::CanMatch);
+            if let Some(typo) = diagnose_field(&name).filter(|_| !self.added_fields.contains(&name)) {
                 c.record_typo(c.find_since(mark, &name), typo);
             }
         }
@@ -44,17 +43,19 @@ impl KnownRowFields {
     }
 }
 
-/// Returns an error message if `name` cannot be a span field, or `None` if it may be one.
-fn unknown_field_message(name: &str) -> Option<String> {
+/// Returns a diagnostic if `name` cannot be a span field, or `None` if it may be one.
+fn diagnose_field(name: &str) -> Option<TypoDiagnostic> {
+    // Only vt has computed fields, so no query that was written for another backend depends on running with such a name.
     if let Some(reason) = unknown_computed_field_error(name) {
-        return Some(reason);
+        return Some(reason.into());
     }
     let reason = format!("expected a span field, found '{name}'");
-    match suggest_field(name) {
+    let reason = match suggest_field(name) {
         Some(field) => Some(format!("{reason}; write {}", MaybeQuoted(&field))),
         // A name with a colon must start with a known prefix, such as `span_attr`.
         None => (name.contains(':') && LogsqlField::resolve(name) == LogsqlField::Absent).then_some(reason),
-    }
+    }?;
+    Some(TypoDiagnostic::from(reason).with_severity(TypoSeverity::CanMatch))
 }
 
 /// Returns the fields that a pipe adds, or `None` if its output fields cannot be tracked.

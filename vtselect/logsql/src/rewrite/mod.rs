@@ -87,7 +87,7 @@ mod tests {
                 "a | math b / 2 as c | filter c:>2 | stats count()",
                 "a | math (b / 2) as c | filter c:>2",
             ),
-            ("a | filter c | limit 5 | filter d", "a | filter c"),
+            ("a | filter c | limit 5 | filter d", "a c"),
             ("a | sort by (b) | filter c", "a"),
             ("a | sort by (b) limit 3 | len(c) d", "a"),
             ("a | fields b | filter b:c", "a"),

@@ -163,7 +163,9 @@ impl FromStr for RemoteWriteRules {
                 return Err(RemoteWriteRulesError::UnsupportedExemplars(rule.name.clone()));
             }
             // Only a selection with a single window can count long spans when they end.
-            let reads_spans = program.selections.iter().any(|selection| !selection.metric.is_usage());
+            // At the time 0, a counter has nothing to select.
+            let reads_spans =
+                program.has_counters || program.selections.iter().any(|selection| !selection.metric.is_usage());
             if program.has_subqueries && reads_spans {
                 return Err(RemoteWriteRulesError::Subquery(rule.name.clone()));
             }
