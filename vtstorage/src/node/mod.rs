@@ -25,7 +25,7 @@ use common_cluster::{ClusterSettings, ExplicitFlags, PeerNode};
 use common_server::access::{AccessRequirement, AdminRequestGuard, RoutePermissions};
 use common_server::http::bind;
 use common_server::process::{ServerProcess, SetupError, ShutdownSignals, WorkerThreads, check_reachable};
-use common_server::rpc::{IdleKeepalive, NodeClientPool, NodeCredentials, write_frames};
+use common_server::rpc::{IdleKeepalive, NodeClientPool, NodeCredentials};
 use common_server::running_queries::queries_router;
 use std::net::SocketAddr;
 use std::process::ExitCode;
@@ -41,9 +41,6 @@ use vtstorage_raft::{
     ClusterNode, ClusterNodeParams, ConsensusConfig, LocalNodeInfo, PeerDiscovery, RebalanceConfig, SystemPeerResolver,
     UnknownClusterSize, has_run_in_restored_cluster, metadata,
 };
-
-/// Maximum size of a write from another node, including its framing.
-const MAX_BODY_BYTES: u64 = write_frames::MAX_WRITE_BYTES as u64 + (16 << 20);
 
 /// Permissions required by the paths listed here. All other paths require the admin permission.
 const REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
@@ -109,10 +106,7 @@ async fn run(
     let secrets = credentials.cluster_secrets();
     let mut server = ServerProcess::new(&config.http, tls, secrets.clone(), flags, metrics)?;
     // Other nodes keep their connections open: their writes must not fail because a connection is closed.
-    server.change_limits(|limits| {
-        limits.body.max_bytes = MAX_BODY_BYTES;
-        config.server.adjust_connection_limits(limits);
-    });
+    server.change_limits(|limits| config.server.adjust_connection_limits(limits));
     let listener = bind(&config.http_listen_addr).await?;
     let listener = listener.ok_or(StorageNodeError::NoListenAddr)?;
     let path = &config.storage.storage_data_path;

@@ -4,9 +4,10 @@ use clap::Args;
 use common_base::config::{ByteSize, EffectiveFlags};
 use common_base::memory::{MemoryBudget, MemoryConsumer};
 use common_server::http::ConnectionLimits;
+use common_server::rpc::write_frames;
 
-/// The checkpoint of remote write arrives as one request, and takes about 300 bytes per series.
-const MAX_CHECKPOINT_BYTES: u64 = 1 << 30;
+/// Maximum size of a write or a checkpoint from another node, including its framing.
+const MAX_BODY_BYTES: u64 = write_frames::MAX_WRITE_BYTES as u64 + (16 << 20);
 
 /// Limits on the concurrent requests of other nodes.
 #[derive(Args, Clone, PartialEq, Debug)]
@@ -50,11 +51,11 @@ impl ServerConfig {
 
     /// Adapts the limits of a listener to the calls of other nodes.
     pub(crate) fn adjust_connection_limits(&self, limits: &mut ConnectionLimits) {
+        limits.body.max_bytes = MAX_BODY_BYTES;
         limits.unread_bytes = self.storage_max_write_bytes_in_flight.bytes() / 2;
         // A select node sends all queries on one connection, and considers this node down if a call has to wait there.
         let queries = u32::try_from(self.concurrent_queries()).unwrap_or(u32::MAX);
         limits.max_streams = limits.max_streams.saturating_add(queries);
-        limits.body.max_bytes = limits.body.max_bytes.max(MAX_CHECKPOINT_BYTES);
     }
 
     /// Returns `--storage.maxConcurrentQueries`, or a default based on the number of CPUs.
