@@ -27,6 +27,7 @@ KNOWN_DIFFERENCES = [
     KnownDifference("A mistyped filter", "", r"^0 rows / 4\d\d cannot parse .*: expected (a span field|a field|one of|quotes)"),
     KnownDifference("`f:<=0`", r'"span_attr:note":[<>]|l[et]_field\("span_attr:note"'),
     KnownDifference("`f:<=0`", r'\| (math|eval) [^|]*(\b_msg\b|"span_attr:note")', r' / .*"NaN"'),
+    KnownDifference("`f:<=0`", r"\| format [^|]*<duration(_seconds)?:span_attr:note>", r'"span_attr:note": "-"'),
     KnownDifference("Comparisons with integers above", r'unix_nano(:\d")?:[<>]'),
     KnownDifference("`string_range` on whole numbers", rf'\| .*{INTEGER_FIELDS}:(!?~|re\(|seq\(|string_range\()(?!"\.[*+]")'),
     KnownDifference("`f:*00*`", rf'{INTEGER_FIELDS}:\*"0\d+"\*'),
