@@ -63,7 +63,7 @@ test('a deleted trace mentions downsampling', async () => {
   await page.getByText('downsampling may have deleted it').waitFor();
 });
 
-test('after downsampling is turned off and undone, the page still says how to accept old spans', async () => {
+test('after downsampling is turned off and undone, the web UI still says how to accept old spans', async () => {
   await post('/select/retention/off', '{}', await server.adminHeaders());
   await post('/select/retention/undo', JSON.stringify({ day: new Date(OLD).toISOString().slice(0, 10) }), await server.adminHeaders());
   const page = await browser.page(`${server.url}/ui/retention`);
